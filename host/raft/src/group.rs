@@ -24,11 +24,12 @@ use tokio::sync::{OnceCell, SetOnce, broadcast, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 pub use wire::GroupError;
-use wire::raft::{AcceptedInvitation, Invitation, MembershipChange, Route};
+use wire::pb::Route;
+use wire::raft::MembershipChange;
 
 use crate::blocking::BlockingMode;
 use crate::introduce::Introducer;
-use crate::invitation::InvitationError;
+use crate::invitation::{AcceptedInvitation, Invitation, InvitationError};
 use crate::log::LogEnd;
 use crate::machine::Machine;
 use crate::members::ChangeOrigin;

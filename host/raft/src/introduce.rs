@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kernel::base::id::NodeId;
-use store::{Exclusion, LogPosition, Progress};
+use store::Exclusion;
 use tokio::time::Instant;
 use tonic::{Code, Status};
-use wire::pb;
-use wire::raft::{self as messages, Introduction, MemberHealth, convert};
+use wire::message::Malformed;
+use wire::pb::{Introduction, MemberHealth};
 
 use crate::dial::Dialer;
 use crate::log::LogView;
+use crate::messages;
 use crate::progress::ProgressTable;
 
 /// The details of the status with which a replica refuses calls after [`Exclusion::WrongState`].
@@ -75,22 +76,15 @@ impl Introducer {
     }
 
     /// This replica's introduction. `removed_at`: see [`Introduction::removed_at`].
-    pub(crate) fn build_introduction(&self, removed_at: Option<u64>) -> pb::Introduction {
-        let place = |at: LogPosition| messages::LogPosition { term: at.term, index: at.index };
-        let progress = self.progress.report(self.log.durable_position()).into_iter().map(|row| messages::Progress {
-            replica: row.replica,
-            starts: row.starts,
-            run: row.run,
-            at_start: place(row.at_start),
-            last: place(row.last),
-        });
-        convert::write_introduction(Introduction {
+    pub(crate) fn build_introduction(&self, removed_at: Option<u64>) -> Introduction {
+        let progress = self.progress.report(self.log.durable_position());
+        Introduction {
             address: self.address.clone(),
-            membership_index: self.membership_index.load(Ordering::Acquire),
-            progress: progress.collect(),
+            members_at: self.membership_index.load(Ordering::Acquire),
+            progress: progress.into_iter().map(messages::write_progress).collect(),
             removed_at,
             health: self.contacts().health.clone(),
-        })
+        }
     }
 
     /// Handles another replica's introduction. Returns the index of the last membership change in the sender's log;
@@ -102,20 +96,11 @@ impl Introducer {
         &self,
         from: u64,
         key: NodeId,
-        introduction: Option<pb::Introduction>,
+        introduction: Option<Introduction>,
     ) -> Result<Option<u64>, ExchangeError> {
         self.contacts().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
         let Some(introduction) = introduction else { return Ok(None) };
-        let introduction =
-            convert::read_introduction(introduction).map_err(|error| ExchangeError::Malformed(error.to_string()))?;
-        let place = |at: messages::LogPosition| LogPosition { term: at.term, index: at.index };
-        let progress = introduction.progress.into_iter().map(|row| Progress {
-            replica: row.replica,
-            starts: row.starts,
-            run: row.run,
-            at_start: place(row.at_start),
-            last: place(row.last),
-        });
+        let progress = messages::check_introduction(&introduction).map_err(ExchangeError::Malformed)?;
         self.dialer.set_reported_address(key, introduction.address);
         let progress_check = self.progress.merge_reports(from, progress);
         if let Some(at) = introduction.removed_at {
@@ -131,7 +116,7 @@ impl Introducer {
         if !introduction.health.is_empty() {
             self.contacts().leader_report = Some((from, Instant::now(), introduction.health));
         }
-        Ok(Some(introduction.membership_index))
+        Ok(Some(introduction.members_at))
     }
 
     /// Records that another replica refuses to take part, or is rejected.
@@ -180,7 +165,7 @@ pub(crate) enum ExchangeError {
     PeerExcluded(Exclusion),
     /// The other replica's introduction is invalid.
     #[error("{0}")]
-    Malformed(String),
+    Malformed(Malformed),
 }
 
 impl From<ExchangeError> for Status {
@@ -193,7 +178,7 @@ impl From<ExchangeError> for Status {
             ExchangeError::PeerExcluded(why) => {
                 Self::permission_denied(format!("the sender must not take part: {why}"))
             }
-            ExchangeError::Malformed(why) => Self::invalid_argument(why),
+            ExchangeError::Malformed(why) => why.into(),
         }
     }
 }

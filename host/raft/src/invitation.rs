@@ -1,9 +1,30 @@
-//! Why a super declines the invitation into a group. The leader shows the message to the operator.
+//! The invitation of an empty super into a group, and its answers.
 
 use kernel::base::id::{ClusterId, NodeId};
 
 use crate::open::OpenError;
 
+/// Invites an empty super to be a replica.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Invitation {
+    /// The cluster that the super joins.
+    pub(crate) cluster: ClusterId,
+    /// The id of the replica.
+    pub(crate) replica: u64,
+    /// If `true`, the super only checks whether it already is that replica, and changes nothing.
+    pub(crate) check_only: bool,
+}
+
+/// The answer of a super that accepts an invitation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AcceptedInvitation {
+    /// Its display name.
+    pub(crate) name: String,
+    /// A random number of the process run. If two answers have different numbers, two processes use the same key.
+    pub(crate) run: u64,
+}
+
+/// Why a super declines. The leader shows the message to the operator.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InvitationError {
     #[error("{0} is not among the supers that its config names")]

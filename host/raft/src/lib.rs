@@ -21,9 +21,9 @@
 )]
 
 mod blocking;
-mod convert;
 mod dial;
 mod divergence;
+mod encoding;
 mod group;
 mod introduce;
 mod invitation;
@@ -31,6 +31,7 @@ mod keyframes;
 mod log;
 mod machine;
 mod members;
+mod messages;
 mod network;
 mod open;
 mod progress;

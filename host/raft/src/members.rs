@@ -22,10 +22,12 @@ use openraft::raft::ClientWriteResponse;
 use openraft::{ChangeMembers, RaftMetrics};
 use store::Replica;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use wire::raft::{ChangeRequest, ChangeResult, Invitation, LeaderAnswer, MembershipChange, Removal};
+use wire::raft::{ChangeRequest, MembershipChange};
 
 use crate::group::leadership_transfer::TRANSFER_TIMEOUT;
 use crate::group::{Core, Group, GroupError, Inner};
+use crate::invitation::Invitation;
+use crate::messages::calls::{ChangeResult, LeaderAnswer};
 use crate::network::CallError;
 use crate::status::{self, Member};
 use crate::types::Types;
@@ -430,9 +432,9 @@ impl Editor<'_> {
         let (calls, route) = (self.inner.calls.clone(), self.core.route(member.replica));
         let to = Replica { key: member.key, address: member.address.clone(), name: String::new() };
         let reason = self.inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner).reason.clone();
-        let removal = Removal { index: status::membership_index(&self.metrics()).0, reason };
+        let at = status::membership_index(&self.metrics()).0;
         tokio::spawn(async move {
-            if let Err(error) = calls.notify_removed(route, &to, removal).await {
+            if let Err(error) = calls.notify_removed(route, &to, at, reason).await {
                 tracing::debug!(%error, "the removed super could not be notified");
             }
         });

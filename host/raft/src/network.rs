@@ -19,8 +19,9 @@ use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 pub use wire::Io;
+use wire::pb::Route;
 use wire::pb::raft_client::RaftClient;
-use wire::raft::{MESSAGE_BYTES, Route};
+use wire::raft::MESSAGE_BYTES;
 
 use crate::blocking::BlockingMode;
 use crate::dial::Dialer;

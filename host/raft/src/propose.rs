@@ -21,12 +21,13 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableRea
 use store::Exclusion;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use wire::raft::{CommandResult, FORWARD_BYTES, FORWARD_COMMANDS, LeaderAnswer, LogPosition};
+use wire::raft::{FORWARD_BYTES, FORWARD_COMMANDS};
 
-use crate::convert as conversion;
+use crate::encoding;
 use crate::group::{Core, GroupError, Inner};
+use crate::messages::calls::LeaderAnswer;
 use crate::network::CallError;
-use crate::types::Types;
+use crate::types::{Proposal, RaftPlace, Types};
 
 /// Time limit for an answer: long enough for an election and a slow disk, short enough for a user who waits.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,10 +63,8 @@ impl Inner {
             Err(error) => return commands.iter().map(|_| Err(error)).collect(),
         };
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
-        let mut answers: Vec<Option<ProposeResult>> = commands
-            .iter()
-            .map(|command| (!conversion::fits_log(command)).then_some(Err(GroupError::TooLong)))
-            .collect();
+        let mut answers: Vec<Option<ProposeResult>> =
+            commands.iter().map(|command| (!encoding::fits_log(command)).then_some(Err(GroupError::TooLong))).collect();
         let mut metrics = core.raft.server_metrics();
         let mut known_leader = None;
         loop {
@@ -177,7 +176,7 @@ impl Inner {
             let mut bytes = Vec::new();
             let mut sum = 0;
             for command in rest.iter().take(FORWARD_COMMANDS) {
-                let Ok(encoded) = conversion::encode_command(command) else { break };
+                let Ok(encoded) = encoding::encode_command(command) else { break };
                 sum += encoded.len();
                 bytes.push(encoded);
                 if sum > FORWARD_BYTES {
@@ -188,9 +187,7 @@ impl Inner {
             let count = bytes.len().max(1);
             let called = self.calls.forward(core.route(leader), &replica, bytes, deadline).await;
             match called {
-                Ok(LeaderAnswer::Answer(answers)) => {
-                    attempts.extend(answers.iter().map(|answer| Attempt::Done(decode_answer(answer))))
-                }
+                Ok(LeaderAnswer::Answer(answers)) => attempts.extend(answers.into_iter().map(Attempt::Done)),
                 Ok(LeaderAnswer::NotLeader(leader)) => attempts.extend((0..count).map(|_| Attempt::NotLeader(leader))),
                 Err(error @ CallError::Lost { .. }) => {
                     tracing::debug!(%error, "the leader did not answer forwarded commands");
@@ -212,7 +209,7 @@ impl Inner {
         core: &Core,
         caller: NodeId,
         commands: Vec<Command>,
-    ) -> LeaderAnswer<Vec<CommandResult>> {
+    ) -> LeaderAnswer<Vec<ProposeResult>> {
         let now_ms = self.time.stamp().now_ms;
         let stamped = commands.into_iter().map(|mut command| {
             command.stamp(now_ms);
@@ -224,12 +221,11 @@ impl Inner {
         let mut refused = 0;
         for attempt in attempts {
             match attempt {
-                Attempt::Done(Ok(answer)) => answers.push(conversion::encode_result(&answer)),
-                Attempt::Done(Err(_)) => answers.push(CommandResult::Unknown),
+                Attempt::Done(answer) => answers.push(answer),
                 Attempt::NotLeader(leader) => {
                     refused += 1;
                     leaders.extend(leader);
-                    answers.push(CommandResult::Unknown);
+                    answers.push(Err(GroupError::Unknown));
                 }
             }
         }
@@ -285,12 +281,9 @@ impl Inner {
 
     /// The last entry that a read must see, if this replica leads. A majority has to confirm that it still leads, so
     /// the result does not depend on any clock.
-    pub(crate) async fn local_read_index(
-        &self,
-        core: &Core,
-    ) -> Result<LeaderAnswer<Option<LogPosition>>, Fatal<Types>> {
+    pub(crate) async fn local_read_index(&self, core: &Core) -> Result<LeaderAnswer<Option<RaftPlace>>, Fatal<Types>> {
         match core.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
-            Ok((until, _)) => Ok(LeaderAnswer::Answer(Some(conversion::wire_place(until.log_id())))),
+            Ok((until, _)) => Ok(LeaderAnswer::Answer(Some(*until.log_id()))),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Ok(LeaderAnswer::NotLeader(forward.leader_id))
             }
@@ -311,7 +304,7 @@ impl Inner {
     async fn wait_until_applied(
         &self,
         core: &Core,
-        until: LogPosition,
+        until: RaftPlace,
         deadline: Instant,
     ) -> Result<LogIndex, GroupError> {
         let mut metrics = core.raft.data_metrics();
@@ -360,7 +353,7 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
 /// Appends commands to the log, and waits for their results.
 async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
-    let written = core.raft.client_write_many(commands.iter().map(conversion::proposal)).await;
+    let written = core.raft.client_write_many(commands.iter().cloned().map(Proposal)).await;
     let mut written = match written {
         // If the core stops, the stream returns an error and ends early. It is polled after its end, hence `fuse`.
         Ok(written) => written.fuse(),
@@ -389,15 +382,4 @@ async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Insta
 
 fn has_wrong_state(core: &Core) -> bool {
     matches!(core.introducer.progress.exclusion(), Some(Exclusion::WrongState { .. }))
-}
-
-fn decode_answer(answer: &CommandResult) -> ProposeResult {
-    match conversion::decode_result(answer) {
-        Ok(Some(answer)) => Ok(answer),
-        Ok(None) => Err(GroupError::Unknown),
-        Err(error) => {
-            tracing::warn!(%error, "the leader's answer cannot be decoded");
-            Err(GroupError::Unknown)
-        }
-    }
 }

@@ -9,19 +9,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use kernel::base::id::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest};
-use store::{Exclusion, LastApplied, Spool};
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use store::{LastApplied, Spool};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
-use wire::message::Malformed;
-use wire::pb;
-use wire::raft::{AppendAnswer, MESSAGE_BYTES, Route, SNAPSHOT_BYTES, SnapshotPart, VoteAnswer, convert};
+use wire::pb::{self, Route};
+use wire::raft::{MESSAGE_BYTES, SNAPSHOT_BYTES};
 
 use crate::blocking::BlockingMode;
-use crate::convert::{self as conversion, InvalidEntry};
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
 use crate::invitation::InvitationError;
+use crate::messages::{self, calls, read_route};
 use crate::types::{self, Snapshot, Types};
 
 /// The gRPC service.
@@ -53,14 +52,6 @@ pub(crate) fn server(inner: Arc<Inner>) -> RaftServer {
     pb::raft_server::RaftServer::new(RaftService { inner, receiving: Arc::new(Semaphore::new(1)) })
         .max_decoding_message_size(MESSAGE_BYTES)
         .max_encoding_message_size(MESSAGE_BYTES)
-}
-
-fn malformed(error: &Malformed) -> Status {
-    Status::invalid_argument(error.to_string())
-}
-
-fn invalid_entry(error: &InvalidEntry) -> Status {
-    Status::invalid_argument(error.to_string())
 }
 
 fn stopping(error: &impl fmt::Display) -> Status {
@@ -95,14 +86,12 @@ impl RaftService {
     /// `None` for any other request, which openraft has to answer.
     fn reject_vote_request(
         core: &Core,
-        vote_request: &wire::raft::VoteRequest,
+        from: u64,
         introduced: Result<Option<u64>, ExchangeError>,
     ) -> Option<VoteResult> {
         let answer = |removed_at| {
-            let last = core.raft.server_metrics().borrow_watched().vote;
-            let answer = VoteAnswer { vote: conversion::wire_vote(&last), granted: false, last: None };
-            let introduction = Some(core.introducer.build_introduction(removed_at));
-            Some(Ok(Response::new(pb::VoteAnswer { introduction, ..convert::write_vote_answer(answer) })))
+            let vote = core.raft.server_metrics().borrow_watched().vote;
+            Some(Ok(vote_answer(core, &VoteResponse::new(vote, None, false), removed_at)))
         };
         match introduced {
             Err(ExchangeError::PeerExcluded(_)) => answer(None),
@@ -112,7 +101,7 @@ impl RaftService {
                 let members = Arc::clone(&core.raft.server_metrics().borrow_watched().committed_membership_config);
                 let changed = members.log_id().as_ref().map_or(0, |at| at.index);
                 // If the sender knows a later membership than this replica, it may have been added since.
-                let is_removed = changed > members_at && members.get_node(&vote_request.route.from).is_none();
+                let is_removed = changed > members_at && members.get_node(&from).is_none();
                 if is_removed { answer(Some(changed)) } else { None }
             }
         }
@@ -124,7 +113,7 @@ type VoteResult = Result<Response<pb::VoteAnswer>, Status>;
 /// A vote request whose caller and introduction were checked.
 enum CheckedVoteRequest<'c> {
     /// openraft has to answer this request.
-    Vote(&'c Core, wire::raft::VoteRequest),
+    Vote(&'c Core, VoteRequest<Types>),
     /// This request is already answered.
     Rejected(VoteResult),
 }
@@ -133,13 +122,12 @@ impl RaftService {
     async fn check_vote_request(
         &self,
         caller: Caller,
-        mut request: pb::VoteRequest,
+        request: pb::VoteRequest,
     ) -> Result<CheckedVoteRequest<'_>, Status> {
-        let introduction = request.introduction.take();
-        let vote_request = convert::read_vote_request(request).map_err(|error| malformed(&error))?;
-        let core = self.check_caller(caller, vote_request.route).await?;
-        let introduced = core.introducer.handle_introduction(vote_request.route.from, caller.0, introduction);
-        Ok(match Self::reject_vote_request(core, &vote_request, introduced) {
+        let (route, vote_request) = messages::read_vote_request(&request)?;
+        let core = self.check_caller(caller, route).await?;
+        let introduced = core.introducer.handle_introduction(route.from, caller.0, request.introduction);
+        Ok(match Self::reject_vote_request(core, route.from, introduced) {
             Some(answer) => CheckedVoteRequest::Rejected(answer),
             None => CheckedVoteRequest::Vote(core, vote_request),
         })
@@ -154,27 +142,19 @@ impl RaftService {
         mut inbound: Streaming<pb::Append>,
     ) -> Result<AppendAnswers, Status> {
         let Some(mut first) = inbound.message().await? else { return Ok(stream::empty().boxed()) };
-        let introduction = first.introduction.take();
-        let first = convert::read_append_request(first).map_err(|error| malformed(&error))?;
-        let route = first.route;
+        let route = read_route(first.route)?;
         let core = self.check_caller(caller, route).await?;
-        core.introducer.handle_introduction(route.from, caller.0, introduction)?;
+        core.introducer.handle_introduction(route.from, caller.0, first.introduction.take())?;
+        let first = messages::read_append(&first)?;
         let mut introduction = Some(core.introducer.build_introduction(None));
         // A stream has one leader. Entries that the leader has already committed are not live here: see `LiveEntries`.
-        let committed = first.committed.map(|at| store::LogPosition { term: at.term, index: at.index });
-        core.machine.observe_leader(first.vote.term, committed);
-        let first = raft_append_request(first).map_err(|error| invalid_entry(&error))?;
+        core.machine.observe_leader(first.vote.leader_id.term, first.leader_commit.as_ref().map(types::place));
         let refused = Arc::new(Mutex::new(None));
         let reader = AppendReader { service: self.clone(), caller, route, inbound, refused: Arc::clone(&refused) };
         let requests = stream::once(async { first }).chain(stream::unfold(reader, AppendReader::next));
         let answers = core.raft.stream_append(requests).map(move |answer| match answer {
             Ok(answer) => {
-                let answer = convert::write_append_answer(match answer {
-                    Ok(at) => AppendAnswer::Matching(at.as_ref().map(conversion::wire_place)),
-                    Err(StreamAppendError::Conflict(at)) => AppendAnswer::Conflict(conversion::wire_place(&at)),
-                    Err(StreamAppendError::HigherVote(vote)) => AppendAnswer::HigherVote(conversion::wire_vote(&vote)),
-                });
-                Ok(pb::Appended { introduction: introduction.take(), ..answer })
+                Ok(pb::Appended { introduction: introduction.take(), ..messages::write_append_answer(answer) })
             }
             Err(fatal) => Err(stopping(&fatal)),
         });
@@ -223,8 +203,8 @@ impl RaftService {
             CheckedVoteRequest::Vote(core, vote_request) => (core, vote_request),
             CheckedVoteRequest::Rejected(answer) => return answer,
         };
-        let answer = core.raft.vote(raft_vote_request(vote_request)).await.map_err(|error| stopping(&error))?;
-        Ok(Response::new(write_vote_answer(core, &answer)))
+        let answer = core.raft.vote(vote_request).await.map_err(|error| stopping(&error))?;
+        Ok(vote_answer(core, &answer, None))
     }
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteAnswer>, Status> {
@@ -233,23 +213,16 @@ impl RaftService {
             CheckedVoteRequest::Vote(core, vote_request) => (core, vote_request),
             CheckedVoteRequest::Rejected(answer) => return answer,
         };
-        let answer = core.raft.pre_vote(raft_vote_request(vote_request)).await.map_err(|error| stopping(&error))?;
-        Ok(Response::new(write_vote_answer(core, &answer)))
+        let answer = core.raft.pre_vote(vote_request).await.map_err(|error| stopping(&error))?;
+        Ok(vote_answer(core, &answer, None))
     }
 
     async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverAnswer>, Status> {
         let caller = caller(&request)?;
-        let transfer = convert::read_leadership_transfer(request.into_inner()).map_err(|error| malformed(&error))?;
-        let core = self.check_caller(caller, transfer.route).await?;
-        let transfer = TransferLeaderRequest::new(
-            conversion::raft_vote(transfer.vote),
-            transfer.target,
-            transfer.last.map(conversion::raft_place),
-        );
+        let (route, transfer) = messages::read_transfer(request.into_inner())?;
+        let core = self.check_caller(caller, route).await?;
         let answer = core.raft.handle_transfer_leader(transfer).await.map_err(|error| stopping(&error))?;
-        Ok(Response::new(convert::write_leadership_transfer_answer(conversion::wire_leadership_transfer_answer(
-            answer,
-        ))))
+        Ok(Response::new(messages::write_transfer_answer(answer)))
     }
 
     async fn snapshot(
@@ -258,21 +231,16 @@ impl RaftService {
     ) -> Result<Response<pb::SnapshotAnswer>, Status> {
         let caller = caller(&request)?;
         let mut inbound = request.into_inner();
-        let first = inbound
-            .message()
-            .await?
-            .ok_or_else(|| Status::invalid_argument("the stream does not start with the head of a snapshot"))?;
-        let SnapshotPart::Head(head) = convert::read_snapshot_part(first).map_err(|error| malformed(&error))? else {
-            return Err(Status::invalid_argument("the stream does not start with the head of a snapshot"));
-        };
-        let core = self.check_caller(caller, head.route).await?;
+        let head = messages::read_snapshot_head(inbound.message().await?.unwrap_or_default())?;
+        let vote = messages::read_vote(head.vote)?;
+        let core = self.check_caller(caller, read_route(head.route)?).await?;
         let Ok(_guard) = self.receiving.try_acquire() else {
             return Err(Status::resource_exhausted("this replica is already receiving a snapshot"));
         };
         let spool = self.inner.spool_location.create().map_err(|error| Status::internal(error.to_string()))?;
         receive(self.inner.blocking, &spool, &mut inbound).await?;
         let last_applied =
-            LastApplied::from_bytes(&head.last_applied).map_err(|error| Status::invalid_argument(error.to_string()))?;
+            LastApplied::from_bytes(&head.mark).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (last_log_id, last_membership) =
             types::raft_last_applied(last_applied).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let meta = types::SnapshotMeta { last_log_id, last_membership };
@@ -280,26 +248,23 @@ impl RaftService {
         let checked = core.machine.check_snapshot(&meta, &spool).await;
         checked.map_err(|error| Status::invalid_argument(format!("invalid snapshot: {error}")))?;
         let snapshot = Snapshot { meta, snapshot: spool };
-        let answer = core.raft.install_full_snapshot(conversion::raft_vote(head.vote), snapshot).await;
+        let answer = core.raft.install_full_snapshot(vote, snapshot).await;
         let answer = answer.map_err(|error| stopping(&error))?;
         // openraft answers at once if the log already has the snapshot's entries, even if they are not on disk yet. The
         // leader counts them as stored.
         core.machine.log().wait_until_all_flushed().await.map_err(|error| stopping(&error))?;
-        Ok(Response::new(convert::write_snapshot_answer(conversion::wire_vote(&answer.vote))))
+        Ok(Response::new(pb::SnapshotAnswer { vote: Some(messages::write_vote(answer.vote)) }))
     }
 
     async fn forward(&self, request: Request<pb::ForwardRequest>) -> Result<Response<pb::ForwardAnswer>, Status> {
         let caller = caller(&request)?;
-        let forward = convert::read_forward_request(request.into_inner()).map_err(|error| malformed(&error))?;
-        let core = self.check_caller(caller, forward.route).await?;
-        let commands =
-            forward.commands.iter().map(|bytes| conversion::decode_command(bytes)).collect::<Result<Vec<_>, _>>();
-        let commands = commands.map_err(|error| invalid_entry(&error))?;
+        let core = self.check_caller(caller, read_route(request.get_ref().route)?).await?;
+        let commands = calls::read_forward(&request.into_inner())?;
         if let Some(command) = commands.iter().find(|command| command.is_leader_only()) {
             return Err(Status::invalid_argument(format!("only the leader may propose `{}`", command.kind())));
         }
         let answers = self.inner.propose_forwarded(core, caller.0, commands).await;
-        Ok(Response::new(convert::write_forward_answer(answers)))
+        Ok(Response::new(calls::write_forward_answer(answers)))
     }
 
     async fn read_index(
@@ -307,10 +272,10 @@ impl RaftService {
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexAnswer>, Status> {
         let caller = caller(&request)?;
-        let route = convert::read_read_index_request(request.into_inner()).map_err(|error| malformed(&error))?;
+        let route = read_route(request.get_ref().route)?;
         let core = self.check_caller(caller, route).await?;
         let until = self.inner.local_read_index(core).await.map_err(|error| stopping(&error))?;
-        Ok(Response::new(convert::write_read_index_answer(until)))
+        Ok(Response::new(calls::write_index_answer(until)))
     }
 
     async fn read_clock(
@@ -318,30 +283,30 @@ impl RaftService {
         request: Request<pb::ReadClockRequest>,
     ) -> Result<Response<pb::ReadClockAnswer>, Status> {
         let caller = caller(&request)?;
-        let route = convert::read_clock_request(request.into_inner()).map_err(|error| malformed(&error))?;
+        let route = read_route(request.get_ref().route)?;
         self.check_caller(caller, route).await?;
         Ok(Response::new(pb::ReadClockAnswer { clock_ms: self.inner.time.machine_ms() }))
     }
 
     async fn change(&self, request: Request<pb::ChangeRequest>) -> Result<Response<pb::ChangeAnswer>, Status> {
         let caller = caller(&request)?;
-        let (route, change) = convert::read_change_request(request.into_inner()).map_err(|error| malformed(&error))?;
+        let (route, change) = calls::read_change(request.into_inner())?;
         self.check_caller(caller, route).await?;
         let changed = Inner::change_as_leader(&self.inner, caller.0, change).await;
-        Ok(Response::new(convert::write_change_answer(changed)))
+        Ok(Response::new(calls::write_change_answer(changed)))
     }
 
     async fn removed(&self, request: Request<pb::RemovedRequest>) -> Result<Response<pb::RemovedAnswer>, Status> {
         let caller = caller(&request)?;
-        let (route, removal) = convert::read_removal(request.into_inner()).map_err(|error| malformed(&error))?;
+        let (route, removal) = calls::read_removal(request.into_inner())?;
         let core = self.check_caller(caller, route).await?;
-        core.introducer.progress.exclude(Exclusion::Removed { at: removal.index, reason: removal.reason });
+        core.introducer.progress.exclude(removal);
         Ok(Response::new(pb::RemovedAnswer {}))
     }
 
     async fn invite(&self, request: Request<pb::InviteRequest>) -> Result<Response<pb::InviteAnswer>, Status> {
         let caller = caller(&request)?;
-        let invite = convert::read_invitation(&request.into_inner()).map_err(|error| malformed(&error))?;
+        let invite = calls::read_invitation(&request.into_inner())?;
         let members = self.inner.core.get().map(Core::members);
         let member = members.is_some_and(|all| all.membership().nodes().any(|(_, replica)| replica.key == caller.0));
         let answer = if member || self.inner.roster.admits(&caller.0) {
@@ -349,36 +314,13 @@ impl RaftService {
         } else {
             Err(InvitationError::UnknownCaller(caller.0))
         };
-        Ok(Response::new(convert::write_invitation_answer(answer.map_err(|why| why.to_string()))))
+        Ok(Response::new(calls::write_invitation_answer(answer.map_err(|why| why.to_string()))))
     }
 }
 
-fn raft_vote_request(vote_request: wire::raft::VoteRequest) -> VoteRequest<Types> {
-    VoteRequest {
-        vote: conversion::raft_vote(vote_request.vote),
-        last_log_id: vote_request.last.map(conversion::raft_place),
-        leadership_transfer: vote_request.is_leadership_transfer,
-    }
-}
-
-fn write_vote_answer(core: &Core, answer: &openraft::raft::VoteResponse<Types>) -> pb::VoteAnswer {
-    let answer = convert::write_vote_answer(VoteAnswer {
-        vote: conversion::wire_vote(&answer.vote),
-        granted: answer.vote_granted,
-        last: answer.last_log_id.as_ref().map(conversion::wire_place),
-    });
-    pb::VoteAnswer { introduction: Some(core.introducer.build_introduction(None)), ..answer }
-}
-
-fn raft_append_request(append: wire::raft::AppendRequest) -> Result<AppendEntriesRequest<Types>, InvalidEntry> {
-    let request = AppendEntriesRequest {
-        vote: conversion::raft_vote(append.vote),
-        prev_log_id: append.previous.map(conversion::raft_place),
-        entries: append.entries.iter().map(|bytes| conversion::decode_entry(bytes)).collect::<Result<_, _>>()?,
-        leader_commit: append.committed.map(conversion::raft_place),
-    };
-    conversion::check_consecutive(&request)?;
-    Ok(request)
+fn vote_answer(core: &Core, answer: &VoteResponse<Types>, removed_at: Option<u64>) -> Response<pb::VoteAnswer> {
+    let introduction = Some(core.introducer.build_introduction(removed_at));
+    Response::new(pb::VoteAnswer { introduction, ..messages::write_vote_answer(answer) })
 }
 
 /// Reads the appends of one stream.
@@ -404,13 +346,12 @@ impl AppendReader {
 
     async fn read(&mut self) -> Result<Option<AppendEntriesRequest<Types>>, Status> {
         let Some(message) = self.inbound.message().await? else { return Ok(None) };
-        let append = convert::read_append_request(message).map_err(|error| malformed(&error))?;
-        if append.route != self.route {
+        if read_route(message.route)? != self.route {
             return Err(Status::invalid_argument("the route changed within a stream"));
         }
         // The sender may have been removed since the stream began.
-        self.service.check_caller(self.caller, append.route).await?;
-        raft_append_request(append).map(Some).map_err(|error| invalid_entry(&error))
+        self.service.check_caller(self.caller, self.route).await?;
+        messages::read_append(&message).map(Some)
     }
 }
 
@@ -420,9 +361,7 @@ async fn receive(
     inbound: &mut Streaming<pb::SnapshotPart>,
 ) -> Result<(), Status> {
     while let Some(part) = inbound.message().await? {
-        let SnapshotPart::Piece(piece) = convert::read_snapshot_part(part).map_err(|error| malformed(&error))? else {
-            return Err(Status::invalid_argument("the stream contains a second head of a snapshot"));
-        };
+        let piece = messages::read_snapshot_piece(part)?;
         if spool.len() + piece.len() as u64 > SNAPSHOT_BYTES {
             return Err(Status::invalid_argument(format!("the snapshot is longer than {SNAPSHOT_BYTES} bytes")));
         }

@@ -17,13 +17,13 @@ use store::{Disk, Identity, Replica, SpoolLocation, Store};
 use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use wire::raft::{APPEND_ENTRIES, Invitation};
+use wire::raft::APPEND_ENTRIES;
 
 use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
 use crate::group::{Core, Group, Inner, Leadership, Timing};
 use crate::introduce::Introducer;
-use crate::invitation::InvitationError;
+use crate::invitation::{Invitation, InvitationError};
 use crate::log::LogEnd;
 use crate::machine::Watcher;
 use crate::network::{Calls, Connector, Network};

@@ -82,7 +82,7 @@ impl Inner {
             if let Some(report) = &report {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
                 member.diverged |= health.diverged;
-                let since_answer = health.since_answer_ms.map(Duration::from_millis);
+                let since_answer = health.silent_ms.map(Duration::from_millis);
                 (member.lag, member.reachable, member.since_answer) =
                     (Some(health.lag), Some(health.reachable), since_answer);
             } else if member.replica == core.id {

@@ -6,7 +6,6 @@
 
 use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, RoundId, Term};
 use kernel::base::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
-use kernel::base::plain::is_allowed_in_protocol;
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
@@ -24,6 +23,7 @@ use crate::pb::from_follower::What as FollowerWhat;
 use crate::pb::refusal::{Admission, Why};
 use crate::pb::to_follower::What as SuperWhat;
 use crate::raft::ADDRESS_BYTES;
+use crate::text::Alphabet::{Plain, Printable};
 
 pub mod checks;
 pub mod incident;
@@ -54,7 +54,11 @@ fn try_read_follower_message(message: pb::FromFollower) -> Result<FromFollower, 
             nonce: pong.nonce,
             version: read_version(pong.version)?,
             data: pong.data,
-            address: check_printable(pong.address, PONG_ADDRESS_CHARS, "an address that is too long or not printable")?,
+            address: Printable.check(
+                pong.address,
+                PONG_ADDRESS_CHARS,
+                "an address that is too long or not printable",
+            )?,
         }),
         FollowerWhat::Ping(ping) => FromFollower::Ping(read_ping(&ping)),
         FollowerWhat::Goodbye(pb::Goodbye {}) => FromFollower::Goodbye,
@@ -73,17 +77,17 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
     };
     let rest = hello
         .rest
-        .map(|rest| check_printable(rest, PONG_ADDRESS_CHARS, "a REST address that is too long or not printable"));
+        .map(|rest| Printable.check(rest, PONG_ADDRESS_CHARS, "a REST address that is too long or not printable"));
     if hello.invitation.len() > SECRET_BYTES {
         return Err(Malformed("an invitation that is too long"));
     }
     Ok(Hello {
         invitation: Some(hello.invitation).filter(|secret| !secret.is_empty()),
-        cluster: check_printable(hello.cluster, CLUSTER_BYTES, "a cluster that is not id#genesis")?,
+        cluster: Printable.check(hello.cluster, CLUSTER_BYTES, "a cluster that is not id#genesis")?,
         role,
-        name: check_printable(hello.name, NAME_BYTES, "a name that is far too long or not printable")?,
+        name: Printable.check(hello.name, NAME_BYTES, "a name that is far too long or not printable")?,
         version: read_version(hello.version)?,
-        software: check_printable(
+        software: Printable.check(
             hello.software,
             NAME_BYTES,
             "a software version that is far too long or not printable",
@@ -207,7 +211,7 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
 }
 
 fn read_super_address(at: pb::SuperAt) -> Result<SuperAddress, Malformed> {
-    let address = check_printable(at.address, ADDRESS_BYTES, "a super's address that is too long or not printable")?;
+    let address = Printable.check(at.address, ADDRESS_BYTES, "a super's address that is too long or not printable")?;
     Ok(SuperAddress { key: read_key(&at.key, "an invalid key of a super")?, address })
 }
 
@@ -250,7 +254,7 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
         Why::Malformed(why) if let Some(error) = read_admission(&why)? => HelloRejection::NotAdmitted(error),
         Why::Malformed(why) => match why.same_key {
             Some(from) => HelloRejection::SameKey {
-                from: check_printable(from, PONG_ADDRESS_CHARS, "an address that is too long or not printable")?,
+                from: Printable.check(from, PONG_ADDRESS_CHARS, "an address that is too long or not printable")?,
             },
             None => HelloRejection::Malformed { what: check_super_text(why.what)? },
         },
@@ -415,33 +419,14 @@ fn read_cluster(text: &str) -> Result<ClusterId, Malformed> {
     text.parse().map_err(|_| Malformed("a cluster that is not id#genesis"))
 }
 
-fn check_printable(text: String, max_bytes: usize, what: &'static str) -> Result<String, Malformed> {
-    if is_printable(&text, max_bytes) { Ok(text) } else { Err(Malformed(what)) }
-}
-
 fn check_super_text(text: String) -> Result<String, Malformed> {
-    check_plain(text, TEXT_BYTES, "a text that is too long or not printable")
-}
-
-fn check_plain(text: String, max_bytes: usize, what: &'static str) -> Result<String, Malformed> {
-    if text.len() <= max_bytes && text.chars().all(is_allowed_in_protocol) { Ok(text) } else { Err(Malformed(what)) }
+    Plain.check(text, TEXT_BYTES, "a text that is too long or not printable")
 }
 
 /// Truncates a text from a policy or an operator, and replaces characters that could start a new line or change the
 /// direction of the text.
 fn sanitize_text(text: &str) -> String {
-    sanitize(text, TEXT_BYTES)
-}
-
-fn sanitize(text: &str, max_bytes: usize) -> String {
-    let mut plain = String::new();
-    for c in text.chars().map(|c| if is_allowed_in_protocol(c) { c } else { '?' }) {
-        if plain.len() + c.len_utf8() > max_bytes {
-            break;
-        }
-        plain.push(c);
-    }
-    plain
+    Plain.sanitize(text, TEXT_BYTES)
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! The messages between nodes, as protobuf.
 //!
-//! [`message`] has the plain types that the other crates use. [`convert`] converts them to protobuf and back, [`codec`]
-//! frames them for gRPC, [`frames`] for direct connections, and [`version`] has this release's protocol version.
-//! Other modules have the types and conversions
-//! of other messages: [`raft`] for the log of the supers, [`rounds`] for rounds, and [`records`] for records. [`pb`] is
-//! generated from `proto/`; only this crate and the gRPC servers and clients use it.
+//! [`message`] has the plain types of the messages between followers and supers. [`convert`] converts them to protobuf
+//! and back, [`codec`] frames them for gRPC, and [`frames`] for direct connections. [`rounds`], [`records`] and
+//! [`statements`] have the types and conversions of their subjects, and [`raft`] has the limits of the supers' log.
+//! [`pb`] is generated from `proto/`; only this crate and the gRPC servers and clients use it.
 //!
 //! Invariant: for any received bytes, a conversion returns a value within its limits, or reports the message as
 //! malformed.
@@ -36,6 +35,7 @@ pub mod service;
 pub mod setup;
 pub mod stagger;
 pub mod statements;
+pub mod text;
 pub mod version;
 
 pub use group_error::GroupError;

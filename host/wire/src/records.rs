@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use kernel::base::id::{Digest, LogIndex, NodeId, Signature};
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
-use kernel::members::is_printable;
 use kernel::policies::decide::LimitSettings;
 use kernel::records::certificate::{Attestation, Proof};
 use kernel::records::order::{Batch, BatchContents, OrderResult};
@@ -20,6 +19,7 @@ use minicbor::{Decode, Encode};
 use crate::message::Malformed;
 use crate::pb;
 use crate::rejection::RecordRejection;
+use crate::text::Alphabet;
 
 /// Maximum size of a message about records, in bytes. The largest messages contain a component, or the largest
 /// batch that the settings allow with its certificate.
@@ -130,10 +130,10 @@ pub const INFO_BYTES: usize = 64;
 /// [`Malformed`].
 pub fn read_node_info(from: pb::NodeInfo) -> Result<NodeInfo, Malformed> {
     let pb::NodeInfo { role, name, software, version, rest } = from;
-    if [&role, &name, &software, &version, &rest].into_iter().any(|text| !is_printable(text, INFO_BYTES)) {
-        return Err(Malformed("a text about a node that is too long or not printable"));
-    }
-    Ok(NodeInfo { role, name, software, version, rest })
+    let [role, name, software, version, rest] = [role, name, software, version, rest].map(|text| {
+        Alphabet::Printable.check(text, INFO_BYTES, "a text about a node that is too long or not printable")
+    });
+    Ok(NodeInfo { role: role?, name: name?, software: software?, version: version?, rest: rest? })
 }
 
 /// Writes what a node says about itself.
@@ -247,12 +247,16 @@ pub(crate) fn read_signature(bytes: &[u8]) -> Result<Signature, Malformed> {
     bytes.try_into().map(Signature).map_err(|_| Malformed("a signature that is not 64 bytes"))
 }
 
-fn check_length(text: String) -> Result<String, Malformed> {
-    if text.len() <= TEXT_BYTES { Ok(text) } else { Err(Malformed("a text that is too long")) }
+fn check_name(text: String) -> Result<String, Malformed> {
+    Alphabet::Plain.check(text, TEXT_BYTES, "a text that is too long or not printable")
+}
+
+fn check_error(text: String) -> Result<String, Malformed> {
+    Alphabet::Any.check(text, TEXT_BYTES, "a text that is too long")
 }
 
 fn read_rejection(code: String, detail: String) -> Result<RecordRejection, Malformed> {
-    Ok(RecordRejection { code: check_length(code)?.into(), detail: check_length(detail)? })
+    Ok(RecordRejection { code: check_name(code)?.into(), detail: check_error(detail)? })
 }
 
 #[must_use]
@@ -344,21 +348,21 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
     use pb::from_validator::What;
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
         What::Hello(hello) => FromValidator::Hello(ValidatorHello {
-            cluster: check_length(hello.cluster)?,
+            cluster: check_name(hello.cluster)?,
             lacks_signed_roots: hello.fresh,
             stored_up_to: LogIndex(hello.held_to),
-            name: check_length(hello.name)?,
-            software: check_length(hello.software)?,
+            name: check_name(hello.name)?,
+            software: check_name(hello.software)?,
         }),
         What::HeldTo(at) => FromValidator::StoredUpTo(LogIndex(at)),
         What::Able(able) => FromValidator::PolicyReadiness {
             policy: read_digest(&able.policy)?,
-            error: able.why_not.map(check_length).transpose()?,
+            error: able.why_not.map(check_error).transpose()?,
         },
         What::Seal(seal) => FromValidator::Seal(Box::new(decode(&seal, "a certificate that cannot be read")?)),
         What::Alive(pb::from_validator::Alive { unsealed: None }) => FromValidator::Alive,
         What::Alive(pb::from_validator::Alive { unsealed: Some(unsealed) }) => {
-            let reason = check_length(unsealed.reason)?;
+            let reason = check_error(unsealed.reason)?;
             FromValidator::Unsealed(UnsealedBatch { batch: unsealed.batch, attempt: unsealed.attempt, reason })
         }
         What::Evidence(bytes) => FromValidator::Evidence(Box::new(decode(&bytes, "evidence that cannot be read")?)),
@@ -405,7 +409,7 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
     use pb::to_validator::What;
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
         What::Welcome(welcome) => ToValidator::Welcome {
-            cluster: check_length(welcome.cluster)?,
+            cluster: check_name(welcome.cluster)?,
             was_connected: welcome.came,
             last_batch: welcome.last_batch,
         },
@@ -475,7 +479,7 @@ pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Signature, St
     use pb::attest_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
         What::Signature(bytes) => read_signature(&bytes).map(Ok),
-        What::Not(not) => check_length(not.why).map(Err),
+        What::Not(not) => check_error(not.why).map(Err),
     }
 }
 

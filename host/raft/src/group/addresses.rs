@@ -6,9 +6,10 @@ use std::sync::Arc;
 use openraft::async_runtime::WatchReceiver as _;
 use store::Replica;
 use tokio::time::sleep;
-use wire::raft::{ChangeResult, LeaderAnswer, MembershipChange};
+use wire::raft::MembershipChange;
 
 use super::{Core, Inner};
+use crate::messages::calls::{ChangeResult, LeaderAnswer};
 use crate::network::Lane;
 use crate::status::{self, Member};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep};
-use wire::raft::MemberHealth;
+use wire::pb::MemberHealth;
 
 use super::leadership::LEADERLESS_TIMEOUTS;
 use super::{Core, Inner};
@@ -62,7 +62,7 @@ fn health(member: &Member) -> MemberHealth {
         replica: member.replica,
         reachable: member.reachable == Some(true),
         lag: member.lag.unwrap_or(u64::MAX),
-        since_answer_ms: member.since_answer.map(|elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
+        silent_ms: member.since_answer.map(|elapsed| u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)),
         diverged: member.diverged,
     }
 }

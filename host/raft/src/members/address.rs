@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use openraft::ChangeMembers;
 use store::Replica;
-use wire::raft::{AcceptedInvitation, Invitation};
 
 use super::{ChangeError, Editor, check_majority, refuse};
+use crate::invitation::{AcceptedInvitation, Invitation};
 use crate::network::CallError;
 use crate::status::Member;
 

@@ -11,19 +11,19 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 use wire::message::Malformed;
-use wire::pb;
-use wire::raft::{self as messages, AppendAnswer, AppendRequest, Route, convert};
+use wire::pb::{self, Route};
 
 use super::{Peer, snapshot};
-use crate::convert::{self as conversion, InvalidEntry};
+use crate::encoding::InvalidEntry;
 use crate::introduce::{ExchangeError, Introducer, WRONG_STATE};
+use crate::messages;
 use crate::types::{RaftVote, Snapshot, Types};
 
 /// An append without an answer for this time is considered lost. The time allows for a slow disk on the other side.
@@ -63,12 +63,7 @@ impl Peer {
 
     fn build_vote_request(&self, rpc: &VoteRequest<Types>) -> Result<pb::VoteRequest, RPCError<Types>> {
         self.check_not_excluded()?;
-        let request = convert::write_vote_request(messages::VoteRequest {
-            route: self.route,
-            vote: conversion::wire_vote(&rpc.vote),
-            last: rpc.last_log_id.as_ref().map(conversion::wire_place),
-            is_leadership_transfer: rpc.leadership_transfer,
-        });
+        let request = messages::write_vote_request(self.route, rpc);
         Ok(pb::VoteRequest { introduction: Some(self.introducer.build_introduction(None)), ..request })
     }
 
@@ -76,12 +71,7 @@ impl Peer {
         self.introducer
             .handle_introduction(self.route.to, self.key, answer.introduction.take())
             .map_err(|why| exchange_error(&why))?;
-        let answer = convert::read_vote_answer(answer).map_err(|error| malformed(&error))?;
-        Ok(VoteResponse::new(
-            conversion::raft_vote(answer.vote),
-            answer.last.map(conversion::raft_place),
-            answer.granted,
-        ))
+        messages::read_vote_answer(&answer).map_err(|error| malformed(&error))
     }
 
     /// Fails if this replica is excluded: it then sends no appends and no vote requests.
@@ -194,16 +184,10 @@ impl RaftNetworkV2<Types> for Peer {
         req: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        let request = convert::write_leadership_transfer(messages::LeadershipTransfer {
-            route: self.route,
-            vote: conversion::wire_vote(req.from_leader()),
-            target: *req.to_node_id(),
-            last: req.last_log_id().map(conversion::wire_place),
-        });
+        let request = messages::write_transfer(self.route, &req);
         let mut client = self.client.clone();
         let answer = self.unary(RPCTypes::TransferLeader, option.hard_ttl(), client.hand_over(request)).await?;
-        let answer = convert::read_leadership_transfer_answer(answer).map_err(|error| malformed(&error))?;
-        Ok(conversion::raft_transfer_response(answer))
+        messages::read_transfer_answer(answer).map_err(|error| malformed(&error))
     }
 }
 
@@ -244,7 +228,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Stream for Requests<
             None => std::task::ready!(Pin::new(&mut this.input).poll_next(cx)),
         };
         let introduction = this.introduction.take();
-        let written = request.map(|request| write_append(this.route, request));
+        let written = request.map(|request| messages::write_append(this.route, &request));
         let written = written.map(|append| append.map(|append| pb::Append { introduction, ..append }));
         std::task::Poll::Ready(match written {
             Some(Ok(append)) => {
@@ -260,18 +244,6 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Stream for Requests<
             None => None,
         })
     }
-}
-
-fn write_append(route: Route, request: AppendEntriesRequest<Types>) -> Result<pb::Append, InvalidEntry> {
-    // An older release would stop at a gap instead of refusing it.
-    conversion::check_consecutive(&request)?;
-    Ok(convert::write_append_request(AppendRequest {
-        route,
-        vote: conversion::wire_vote(&request.vote),
-        previous: request.prev_log_id.as_ref().map(conversion::wire_place),
-        committed: request.leader_commit.as_ref().map(conversion::wire_place),
-        entries: request.entries.iter().map(conversion::encode_entry).collect::<Result<_, _>>()?,
-    }))
 }
 
 /// The answers received.
@@ -305,7 +277,7 @@ impl Answers<'_> {
         match message {
             Ok(Some(answer)) => {
                 self.flow.answered.fetch_add(1, Ordering::AcqRel);
-                Some(self.read(answer).map(result))
+                Some(self.read(answer))
             }
             Ok(None) => self.invalid_entry_error().map(Err),
             Err(status) if status.code() == Code::Cancelled && self.invalid_entry_error().is_some() => {
@@ -315,14 +287,14 @@ impl Answers<'_> {
         }
     }
 
-    fn read(&mut self, mut answer: pb::Appended) -> Result<AppendAnswer, RPCError<Types>> {
+    fn read(&mut self, mut answer: pb::Appended) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
         let (to, introducer): (u64, &Introducer) = (self.peer.route.to, &self.peer.introducer);
         if std::mem::take(&mut self.is_first) {
             let introduced = introducer.handle_introduction(to, self.peer.key, answer.introduction.take());
             introduced.map_err(|why| exchange_error(&why))?;
         }
-        let answer = convert::read_append_answer(answer).map_err(|error| malformed(&error))?;
-        if let AppendAnswer::Matching(Some(at)) = answer {
+        let answer = messages::read_append_answer(answer).map_err(|error| malformed(&error))?;
+        if let Ok(Some(at)) = &answer {
             introducer.progress.record_acknowledged(to, store::LogPosition { term: self.term, index: at.index });
         }
         Ok(answer)
@@ -331,13 +303,5 @@ impl Answers<'_> {
     fn invalid_entry_error(&self) -> Option<RPCError<Types>> {
         let invalid_entry = self.flow.invalid_entry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         invalid_entry.as_ref().map(|error| RPCError::Unreachable(Unreachable::new(error)))
-    }
-}
-
-fn result(answer: AppendAnswer) -> StreamAppendResult<Types> {
-    match answer {
-        AppendAnswer::Matching(at) => Ok(at.map(conversion::raft_place)),
-        AppendAnswer::Conflict(at) => Err(StreamAppendError::Conflict(conversion::raft_place(at))),
-        AppendAnswer::HigherVote(vote) => Err(StreamAppendError::HigherVote(conversion::raft_vote(vote))),
     }
 }

@@ -20,13 +20,15 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use wire::message::Malformed;
 use wire::pb::raft_client::RaftClient;
-use wire::raft::{
-    AcceptedInvitation, ChangeRequest, ChangeResult, CommandResult, ForwardRequest, Invitation, LeaderAnswer,
-    LogPosition, Removal, Route, convert,
-};
+use wire::pb::{self, Route};
+use wire::raft::ChangeRequest;
 
 use super::{CHANNELS, CONNECT_WITHIN, KEEP_ALIVE, KEEP_ALIVE_ANSWER, Lane, WINDOW_BYTES, client};
 use crate::dial::Dialer;
+use crate::invitation::{AcceptedInvitation, Invitation};
+use crate::messages::calls::{self as convert, ChangeResult, LeaderAnswer};
+use crate::propose::ProposeResult;
+use crate::types::RaftPlace;
 
 /// Time for a removed replica to confirm the notification.
 const REMOVED_WITHIN: Duration = Duration::from_secs(5);
@@ -95,9 +97,9 @@ impl Calls {
         to: &Replica,
         commands: Vec<Vec<u8>>,
         deadline: Instant,
-    ) -> Result<LeaderAnswer<Vec<CommandResult>>, CallError> {
+    ) -> Result<LeaderAnswer<Vec<ProposeResult>>, CallError> {
         let count = commands.len();
-        let message = convert::write_forward_request(ForwardRequest { route, commands });
+        let message = pb::ForwardRequest { route: Some(route), commands };
         let call = |mut client: RaftClient<Channel>| async move { client.forward(message).await };
         let answer = self.call((route.to, false), to, deadline, call).await?;
         check_answer(to, convert::read_forward_answer(answer, count))
@@ -109,11 +111,11 @@ impl Calls {
         route: Route,
         to: &Replica,
         deadline: Instant,
-    ) -> Result<LeaderAnswer<Option<LogPosition>>, CallError> {
-        let message = convert::write_read_index_request(route);
+    ) -> Result<LeaderAnswer<Option<RaftPlace>>, CallError> {
+        let message = pb::ReadIndexRequest { route: Some(route) };
         let call = |mut client: RaftClient<Channel>| async move { client.read_index(message).await };
         let answer = self.call((route.to, false), to, deadline, call).await?;
-        check_answer(to, convert::read_read_index_answer(answer))
+        check_answer(to, convert::read_index_answer(answer))
     }
 
     /// Reads a replica's clock, ms since 1970; `None` if its release does not report it.
@@ -123,7 +125,7 @@ impl Calls {
         to: &Replica,
         deadline: Instant,
     ) -> Result<Option<u64>, CallError> {
-        let message = convert::write_clock_request(route);
+        let message = pb::ReadClockRequest { route: Some(route) };
         let call = |mut client: RaftClient<Channel>| async move {
             match client.read_clock(message).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
@@ -141,15 +143,21 @@ impl Calls {
         change: ChangeRequest,
         deadline: Instant,
     ) -> Result<LeaderAnswer<ChangeResult>, CallError> {
-        let message = convert::write_change_request(route, change);
+        let message = convert::write_change(route, change);
         let call = |mut client: RaftClient<Channel>| async move { client.change(message).await };
         let answer = self.call((route.to, false), to, deadline, call).await?;
         check_answer(to, convert::read_change_answer(answer))
     }
 
-    /// Notifies a replica that it was removed. Releases before feature level 1 reject the call.
-    pub(crate) async fn notify_removed(&self, route: Route, to: &Replica, removal: Removal) -> Result<(), CallError> {
-        let message = convert::write_removal(route, removal);
+    /// Notifies a replica that the entry `at` removed it. Releases before feature level 1 reject the call.
+    pub(crate) async fn notify_removed(
+        &self,
+        route: Route,
+        to: &Replica,
+        at: u64,
+        reason: String,
+    ) -> Result<(), CallError> {
+        let message = pb::RemovedRequest { route: Some(route), at, reason };
         let call = |mut client: RaftClient<Channel>| async move { client.removed(message).await };
         self.call((route.to, false), to, Instant::now() + REMOVED_WITHIN, call).await.map(|_| ())
     }

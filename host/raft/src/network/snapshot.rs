@@ -11,11 +11,13 @@ use openraft::raft::SnapshotResponse;
 use store::Spool;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use wire::raft::{PIECE_BYTES, SnapshotHead, SnapshotPart, convert};
+use wire::pb::SnapshotPart;
+use wire::pb::snapshot_part::{Head, What};
+use wire::raft::PIECE_BYTES;
 
 use super::Peer;
 use crate::blocking::BlockingMode;
-use crate::convert as conversion;
+use crate::messages;
 use crate::types::{self, RaftVote, Snapshot, Types};
 
 /// Sends a snapshot and waits until it is installed. Fails after `within` without progress.
@@ -32,12 +34,12 @@ pub(super) async fn send(
     }
     let last_applied = types::last_applied(snapshot.meta.last_log_id.as_ref(), &snapshot.meta.last_membership);
     let last_applied = last_applied.to_bytes().map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-    let head = SnapshotHead { route: peer.route, vote: conversion::wire_vote(&vote), last_applied };
+    let head = Head { route: Some(peer.route), vote: Some(messages::write_vote(vote)), mark: last_applied };
     let (progress, mut progressed) = watch::channel(0_u64);
     let pieces = SnapshotParts { head: Some(head), spool: snapshot.snapshot, at: 0, blocking: peer.blocking, progress };
     let parts = stream::unfold(pieces, |mut pieces| async move {
         let part = pieces.next().await?;
-        Some((convert::write_snapshot_part(part), pieces))
+        Some((SnapshotPart { what: Some(part) }, pieces))
     });
     let mut client = peer.client.clone();
     let mut sending = pin!(client.snapshot(Box::pin(parts)));
@@ -73,9 +75,8 @@ pub(super) async fn send(
             }
         }
     };
-    let vote =
-        convert::read_snapshot_answer(answer).map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-    Ok(SnapshotResponse::new(conversion::raft_vote(vote)))
+    let vote = messages::read_vote(answer.vote).map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
+    Ok(SnapshotResponse::new(vote))
 }
 
 enum Step<T> {
@@ -90,7 +91,7 @@ const READ_FAILED: u64 = u64::MAX;
 
 /// The parts of a snapshot to send, in order.
 struct SnapshotParts {
-    head: Option<SnapshotHead>,
+    head: Option<Head>,
     spool: Spool,
     at: u64,
     blocking: BlockingMode,
@@ -100,9 +101,9 @@ struct SnapshotParts {
 impl SnapshotParts {
     /// The next part; `None` at the end. After a disk error this never returns: the other side must not take an
     /// incomplete snapshot for a complete one.
-    async fn next(&mut self) -> Option<SnapshotPart> {
+    async fn next(&mut self) -> Option<What> {
         if let Some(head) = self.head.take() {
-            return Some(SnapshotPart::Head(head));
+            return Some(What::Head(head));
         }
         let (spool, at) = (self.spool.clone(), self.at);
         let piece = match self.blocking.run(move || spool.read(at, PIECE_BYTES)).await {
@@ -118,6 +119,6 @@ impl SnapshotParts {
         }
         self.at += piece.len() as u64;
         self.progress.send_replace(self.at);
-        Some(SnapshotPart::Piece(piece))
+        Some(What::Piece(piece))
     }
 }

@@ -3,9 +3,10 @@
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES, Service};
 
-use super::{NAME_BYTES, check_plain, check_printable, read_port, sanitize};
+use super::{NAME_BYTES, read_port};
 use crate::message::{CheckLine, Malformed, OwnChecks, SUPERS};
 use crate::pb;
+use crate::text::Alphabet::{Plain, Printable};
 
 /// Maximum length of a result's text, in bytes. The results of all supers must fit into one frame.
 const TEXT_BYTES: usize = 256;
@@ -17,8 +18,12 @@ const TEXT_BYTES: usize = 256;
 pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
     Ok(Service {
         port: read_port(service.port)?,
-        path: check_printable(service.path, 2 * PATH_BYTES, "a service's path that is too long or not printable")?,
-        name: check_printable(service.name, 2 * DNS_NAME_BYTES, "a service's name that is too long or not printable")?,
+        path: Printable.check(service.path, 2 * PATH_BYTES, "a service's path that is too long or not printable")?,
+        name: Printable.check(
+            service.name,
+            2 * DNS_NAME_BYTES,
+            "a service's name that is too long or not printable",
+        )?,
     })
 }
 
@@ -38,9 +43,9 @@ pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
         pb::CheckOutcome::Failed => CheckOutcome::Failed,
     };
     Ok(CheckLine {
-        observer: check_plain(line.observer, NAME_BYTES, "a super's name that is too long or not printable")?,
+        observer: Plain.check(line.observer, NAME_BYTES, "a super's name that is too long or not printable")?,
         outcome,
-        text: check_plain(line.text, TEXT_BYTES, "a check's text that is too long or not printable")?,
+        text: Plain.check(line.text, TEXT_BYTES, "a check's text that is too long or not printable")?,
         duration_us: line.duration_us,
     })
 }
@@ -53,9 +58,9 @@ pub fn write_line(line: CheckLine) -> pb::CheckLine {
         CheckOutcome::Failed => pb::CheckOutcome::Failed,
     };
     pb::CheckLine {
-        observer: sanitize(&line.observer, NAME_BYTES),
+        observer: Plain.sanitize(&line.observer, NAME_BYTES),
         outcome: outcome.into(),
-        text: sanitize(&line.text, TEXT_BYTES),
+        text: Plain.sanitize(&line.text, TEXT_BYTES),
         duration_us: line.duration_us,
     }
 }

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::policies::decide::Slot;
 
-use super::{check_plain, sanitize};
 use crate::message::{
     Malformed, POLICY_NAME_BYTES, POLICY_VERSION_BYTES, Policies, PolicyName, ScheduledKind, ScheduledPolicy,
     SlotPolicies,
 };
 use crate::pb;
+use crate::text::Alphabet::Plain;
 
 /// Maximum number of slots in a welcome. It is higher than the number of slots in this release, because newer releases
 /// may have more.
@@ -56,9 +56,9 @@ fn read_scheduled(scheduled: pb::ScheduledPolicy) -> Result<ScheduledPolicy, Mal
 
 fn read_name(policy: pb::PolicyName) -> Result<PolicyName, Malformed> {
     let digest = policy.digest.try_into().map_err(|_| Malformed("an invalid digest of a policy"))?;
-    let name = check_plain(policy.name, POLICY_NAME_BYTES, "a policy's name that is too long or not printable")?;
+    let name = Plain.check(policy.name, POLICY_NAME_BYTES, "a policy's name that is too long or not printable")?;
     let version =
-        check_plain(policy.version, POLICY_VERSION_BYTES, "a policy's version that is too long or not printable")?;
+        Plain.check(policy.version, POLICY_VERSION_BYTES, "a policy's version that is too long or not printable")?;
     Ok(PolicyName { digest: Digest(digest), name, version })
 }
 
@@ -89,7 +89,7 @@ fn write_scheduled(scheduled: ScheduledPolicy) -> pb::ScheduledPolicy {
 fn write_name(policy: PolicyName) -> pb::PolicyName {
     pb::PolicyName {
         digest: policy.digest.0.to_vec(),
-        name: sanitize(&policy.name, POLICY_NAME_BYTES),
-        version: sanitize(&policy.version, POLICY_VERSION_BYTES),
+        name: Plain.sanitize(&policy.name, POLICY_NAME_BYTES),
+        version: Plain.sanitize(&policy.version, POLICY_VERSION_BYTES),
     }
 }

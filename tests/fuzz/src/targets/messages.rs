@@ -6,11 +6,6 @@ use kernel::base::id::{Digest, LogIndex, ProtocolVersion, RoundId, Term};
 use kernel::checks::service::Service;
 use prost::Message;
 use wire::message::{FromFollower, Hello, Ping, Pong, Role, SuperAddress, ToFollower, Welcome};
-use wire::raft::convert as raft;
-use wire::raft::{
-    AppendAnswer, AppendRequest, ChangeRequest, CommandResult, ForwardRequest, LeaderAnswer, LogPosition,
-    MembershipChange, Route, SnapshotHead, SnapshotPart, Vote, VoteRequest,
-};
 use wire::records::{self, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::statements::{self, AuditReport};
 use wire::{convert, frames, pb, rounds};
@@ -18,9 +13,6 @@ use wire::{convert, frames, pb, rounds};
 use super::{cluster, key};
 
 const PING: Ping = Ping { round: RoundId(900), term: Term(2), nonce: 77, next_within_ms: 15_000 };
-const ROUTE: Route = Route { from: 1, to: 2 };
-const VOTE: Vote = Vote { term: 3, replica: 1, committed: true };
-const POSITION: LogPosition = LogPosition { term: 3, index: 500 };
 
 fn messages<T: Clone + Debug + PartialEq, P: Message + Default, E>(
     values: impl IntoIterator<Item = T>,
@@ -101,26 +93,6 @@ fn fuzz_frames_of_supers() {
         assert_eq!(convert::read_super_message(convert::write_super_message(read.clone()), me), Ok(read));
         true
     });
-}
-
-#[test]
-fn fuzz_raft_messages() {
-    let (route, vote, last, bytes) = (ROUTE, VOTE, Some(POSITION), vec![vec![1, 2, 3], vec![4]]);
-    let append = AppendRequest { route, vote, previous: last, committed: last, entries: bytes.clone() };
-    messages([append], raft::write_append_request, raft::read_append_request);
-    let answers = [AppendAnswer::Matching(last), AppendAnswer::Conflict(POSITION), AppendAnswer::HigherVote(vote)];
-    messages(answers, raft::write_append_answer, raft::read_append_answer);
-    let request = VoteRequest { route, vote, last, is_leadership_transfer: true };
-    messages([request], raft::write_vote_request, raft::read_vote_request);
-    let parts = [SnapshotPart::Head(SnapshotHead { route, vote, last_applied: vec![5] }), SnapshotPart::Piece(vec![6])];
-    messages(parts, raft::write_snapshot_part, raft::read_snapshot_part);
-    messages([ForwardRequest { route, commands: bytes }], raft::write_forward_request, raft::read_forward_request);
-    let results = vec![CommandResult::Accepted(vec![1]), CommandResult::Refused(vec![2]), CommandResult::Unknown];
-    let answers = [LeaderAnswer::Answer(results), LeaderAnswer::NotLeader(Some(2))];
-    messages(answers, raft::write_forward_answer, |answer| raft::read_forward_answer(answer, 3));
-    let add = MembershipChange::Add { key: key(1).id(), address: "192.0.2.1:7001".into() };
-    let change = ChangeRequest { operator: Some(("ada".into(), Digest::of(b"token"))), ..add.into() };
-    messages([(route, change)], |(route, change)| raft::write_change_request(route, change), raft::read_change_request);
 }
 
 #[test]

@@ -122,7 +122,7 @@ async fn only_the_replica_itself_can_confirm_a_new_address() {
     assert_eq!(other.group.replica(), None, "it stays empty");
     // This invitation gives the other process the same replica id, as a copy of the disk would.
     let cluster = rig::cluster();
-    let invite = wire::raft::Invitation { cluster, replica: id, check_only: false };
+    let invite = crate::invitation::Invitation { cluster, replica: id, check_only: false };
     other.group.inner.handle_invitation(crate::Caller(key(0)), &invite).await.unwrap();
     let (code, detail) = refused(in_time(nodes[0].group.add(key(2), empty.address())).await.unwrap_err());
     assert_eq!(code, "twice", "{detail}");

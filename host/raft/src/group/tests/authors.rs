@@ -49,7 +49,7 @@ async fn no_super_can_name_another_as_the_origin_of_a_command() {
     // A dishonest super sends its batch as it is.
     let (core, to) = (other.inner.core().unwrap(), leader.replica().unwrap());
     let batch =
-        ["b", "c"].map(|name| crate::convert::encode_command(&add_operator(name, OperatorRole::Auditor)).unwrap());
+        ["b", "c"].map(|name| crate::encoding::encode_command(&add_operator(name, OperatorRole::Auditor)).unwrap());
     let (replica, deadline) = (core.replica(to).unwrap(), Instant::now() + Duration::from_secs(10));
     other.inner.calls.forward(core.route(to), &replica, batch.into(), deadline).await.unwrap();
     for _ in 0..2 {

@@ -2,10 +2,11 @@
 
 use openraft::async_runtime::WatchReceiver as _;
 
-use wire::raft::{ChangeRequest, Invitation, MembershipChange};
+use wire::raft::{ChangeRequest, MembershipChange};
 
 use super::*;
 use crate::Connector as _;
+use crate::invitation::Invitation;
 
 fn refused(error: ChangeError) -> (String, String) {
     match error {
@@ -144,14 +145,9 @@ async fn request_vote(network: &Arc<TestNetwork>, by: u8, of: &Node, from: u64, 
         async move { io.map(hyper_util::rt::TokioIo::new).ok_or(std::io::Error::other("once")) }
     });
     let channel = tonic::transport::Endpoint::from_static("http://x").connect_with_connector(connect).await.unwrap();
-    let vote = wire::raft::Vote { term: 99, replica: from, committed: false };
-    let request = wire::raft::VoteRequest {
-        route: wire::raft::Route { from, to },
-        vote,
-        last: None,
-        is_leadership_transfer: true,
-    };
-    let request = wire::raft::convert::write_vote_request(request);
+    let (route, vote) =
+        (wire::pb::Route { from, to }, wire::pb::LeaderVote { term: 99, replica: from, committed: false });
+    let request = wire::pb::VoteRequest { route: Some(route), vote: Some(vote), hand_over: true, ..Default::default() };
     let answer = wire::pb::raft_client::RaftClient::new(channel).vote(request).await;
     answer.map(|answer| answer.into_inner().granted).map_err(|status| status.code())
 }
