@@ -29,11 +29,11 @@ use wire::raft::MembershipChange;
 
 use crate::blocking::BlockingMode;
 use crate::introduce::Introducer;
-use crate::invitation::{AcceptedInvitation, Invitation, InvitationError};
 use crate::log::LogEnd;
 use crate::machine::Machine;
 use crate::members::ChangeOrigin;
 use crate::network::{Calls, Network};
+use crate::offer::{AcceptedOffer, OfferError, ReplicaOffer};
 use crate::propose::Forward;
 use crate::service::{self, Caller, RaftServer, Roster};
 use crate::start::{StartError, UnstartedReplica};
@@ -317,7 +317,7 @@ impl Core {
 }
 
 impl Inner {
-    /// Returns this replica's core if `id` is its own. The first message for an invited replica starts it.
+    /// Returns this replica's core if `id` is its own. The first message for a replica that accepted an offer starts it.
     pub(crate) async fn core_for(self: &Arc<Self>, caller: Caller, id: u64) -> Result<&Core, Status> {
         if self.stopping.is_cancelled() {
             return Err(Status::unavailable("this replica is stopping"));
@@ -328,19 +328,23 @@ impl Inner {
         if !self.roster.admits(&caller.0) {
             return Err(Status::permission_denied(format!("{} is not among the supers that this one knows", caller.0)));
         }
-        let invited =
-            self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(UnstartedReplica::invitation);
-        match invited.ok_or_else(|| Status::unavailable("this replica is starting"))? {
-            Some(invited) if invited.replica == id => {
+        let offered = self
+            .unstarted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(UnstartedReplica::offered_identity);
+        match offered.ok_or_else(|| Status::unavailable("this replica is starting"))? {
+            Some(offered) if offered.replica == id => {
                 // The start has its own task. If it were dropped with the caller's request, its files would be gone.
                 let inner = Arc::clone(self);
-                let start = tokio::spawn(async move { inner.start(&invited).await.map(drop) });
+                let start = tokio::spawn(async move { inner.start(&offered).await.map(drop) });
                 if let Ok(Err(error)) = start.await {
                     return Err(Status::unavailable(error.to_string()));
                 }
                 self.core.get().ok_or_else(|| Status::unavailable("this replica is stopping"))
             }
-            Some(invited) => Err(wrong_replica(invited.replica, id)),
+            Some(offered) => Err(wrong_replica(offered.replica, id)),
             None => Err(Status::failed_precondition("this super is empty and was not invited")),
         }
     }
@@ -377,37 +381,33 @@ impl Inner {
         Ok(core)
     }
 
-    /// Handles the invitation of a leader that wants this super as a replica of its group.
-    pub(crate) async fn handle_invitation(
-        &self,
-        caller: Caller,
-        invite: &Invitation,
-    ) -> Result<AcceptedInvitation, InvitationError> {
-        let accepted = AcceptedInvitation { name: self.name.clone(), run: self.run };
+    /// Handles the offer of a leader that wants this super as a replica of its group.
+    pub(crate) async fn handle_offer(&self, caller: Caller, offer: &ReplicaOffer) -> Result<AcceptedOffer, OfferError> {
+        let accepted = AcceptedOffer { name: self.name.clone(), run: self.run };
         if let Some(core) = self.core.get() {
             let cluster = &core.machine.identity().cluster;
-            if core.id == invite.replica && *cluster == invite.cluster {
+            if core.id == offer.replica && *cluster == offer.cluster {
                 return Ok(accepted);
             }
-            return Err(InvitationError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
+            return Err(OfferError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
         }
-        if invite.check_only {
+        if offer.check_only {
             let ours = self
                 .unstarted
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .as_ref()
-                .and_then(UnstartedReplica::invitation);
+                .and_then(UnstartedReplica::offered_identity);
             return match ours {
-                Some(ours) if ours.replica == invite.replica && ours.cluster == invite.cluster => Ok(accepted),
-                Some(ours) => Err(InvitationError::OtherInvitation { replica: ours.replica, cluster: ours.cluster }),
-                None => Err(InvitationError::NotInvited),
+                Some(ours) if ours.replica == offer.replica && ours.cluster == offer.cluster => Ok(accepted),
+                Some(ours) => Err(OfferError::OtherOffer { replica: ours.replica, cluster: ours.cluster }),
+                None => Err(OfferError::NoOffer),
             };
         }
         let mut unstarted = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner);
-        let unstarted = unstarted.as_mut().ok_or(InvitationError::Starting)?;
-        unstarted.accept_invitation(invite)?;
-        tracing::info!(by = %caller.0, cluster = %invite.cluster, replica = invite.replica, "invited into a group");
+        let unstarted = unstarted.as_mut().ok_or(OfferError::Starting)?;
+        unstarted.accept_offer(offer)?;
+        tracing::info!(by = %caller.0, cluster = %offer.cluster, replica = offer.replica, "invited into a group");
         Ok(accepted)
     }
 

@@ -22,13 +22,13 @@ use openraft::raft::ClientWriteResponse;
 use openraft::{ChangeMembers, RaftMetrics};
 use store::Replica;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use wire::raft::{ChangeRequest, MembershipChange};
+use wire::raft::{ChangeRequest, MembershipChange, RefusalCode};
 
 use crate::group::leadership_transfer::TRANSFER_TIMEOUT;
 use crate::group::{Core, Group, GroupError, Inner};
-use crate::invitation::Invitation;
 use crate::messages::calls::{ChangeResult, LeaderAnswer};
 use crate::network::CallError;
+use crate::offer::ReplicaOffer;
 use crate::status::{self, Member};
 use crate::types::Types;
 
@@ -37,7 +37,7 @@ mod repeat;
 
 /// Maximum number of replicas in a group, learners included: eight seats, and a replacement for each.
 pub const REPLICAS: usize = 16;
-/// Time limit of a change, with its two steps and an invitation.
+/// Time limit of a change, with its two steps and an offer.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time limit for a learner to catch up. After it, the promotion is rejected.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,9 +57,7 @@ pub enum ChangeError {
     /// The request was rejected, and the membership is unchanged.
     #[error("{detail}")]
     Refused {
-        /// Error code: `already_member`, `unknown_member`, `full`, `unreachable`, `not_caught_up`, `quorum`, `busy`,
-        /// `invitation`, `twice`, `changed`, `refused`; for a transfer of leadership also `not_leader`, `alone`.
-        code: String,
+        code: RefusalCode,
         /// The reason, with the numbers, and the remedy.
         detail: String,
     },
@@ -73,8 +71,8 @@ pub(crate) struct ChangeOrigin {
     pub(crate) author: Option<Author>,
 }
 
-pub(crate) fn refuse<T>(code: &str, detail: String) -> Result<T, ChangeError> {
-    Err(ChangeError::Refused { code: code.into(), detail })
+pub(crate) fn refuse<T>(code: RefusalCode, detail: String) -> Result<T, ChangeError> {
+    Err(ChangeError::Refused { code, detail })
 }
 
 impl Group {
@@ -200,7 +198,7 @@ impl Inner {
                 return LeaderAnswer::NotLeader(None);
             }
             let detail = "another change of the group is under way; retry when it is done".to_owned();
-            return LeaderAnswer::Answer(ChangeResult::Refused { code: "busy".into(), detail });
+            return LeaderAnswer::Answer(ChangeResult::Refused { code: RefusalCode::Busy, detail });
         };
         *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = attempt;
         let ChangeRequest { change, expected_index, reason, target, operator } = request;
@@ -216,7 +214,10 @@ impl Inner {
             }
             // `apply` cannot refuse a membership entry, and the super that asks may not know of a revocation yet.
             if inner.view.read(|state| state.authorize(Some(&author), OperatorRole::Admin)).is_err() {
-                return refuse("refused", "the operator's token is revoked, has expired or is not an admin's".into());
+                return refuse(
+                    RefusalCode::Refused,
+                    "the operator's token is revoked, has expired or is not an admin's".into(),
+                );
             }
             // The lock prevents other changes by this leader. If another leader changes the group, this change fails.
             editor.check_unchanged(expected_index)?;
@@ -287,9 +288,10 @@ impl Editor<'_> {
     fn check_unchanged(&self, expected_index: Option<u64>) -> Result<(), ChangeError> {
         let now = status::membership_index(&self.metrics()).0;
         match expected_index {
-            Some(at) if at != now => {
-                refuse("changed", format!("the group was last changed at entry {now} of the log, not at {at}"))
-            }
+            Some(at) if at != now => refuse(
+                RefusalCode::Changed,
+                format!("the group was last changed at entry {now} of the log, not at {at}"),
+            ),
             Some(_) | None => Ok(()),
         }
     }
@@ -306,11 +308,14 @@ impl Editor<'_> {
         }
         if let Some(member) = members.iter().find(|member| member.key == key && member.reachable == Some(true)) {
             let (id, at) = (member.replica, &member.address);
-            return refuse("already_member", format!("{key} is replica {id} of the group at {at} and answers{why}"));
+            return refuse(
+                RefusalCode::AlreadyMember,
+                format!("{key} is replica {id} of the group at {at} and answers{why}"),
+            );
         }
         if members.len() >= REPLICAS {
             return refuse(
-                "full",
+                RefusalCode::Full,
                 format!("the group has {REPLICAS} replicas, which is the maximum; remove one first"),
             );
         }
@@ -318,12 +323,14 @@ impl Editor<'_> {
         let id = write_result(self.core.raft.write_blank().await)?.log_id.index;
         let mut replica = Replica { key, address, name: String::new() };
         let cluster = self.inner.view.read(|state| state.meta.cluster.clone());
-        match self.inner.calls.invite(&replica, &Invitation { cluster, replica: id, check_only: false }).await {
-            Ok(Ok(invited)) => replica.name = invited.name,
-            Ok(Err(why)) => return refuse("invitation", format!("{} does not join: {why}", replica.address)),
+        match self.inner.calls.offer(&replica, &ReplicaOffer { cluster, replica: id, check_only: false }).await {
+            Ok(Ok(accepted)) => replica.name = accepted.name,
+            Ok(Err(why)) => {
+                return refuse(RefusalCode::OfferDeclined, format!("{} does not join: {why}", replica.address));
+            }
             Err(error) => {
                 let hint = "is it running, and does the key belong to that address?";
-                return refuse("unreachable", format!("{error}; {hint}"));
+                return refuse(RefusalCode::Unreachable, format!("{error}; {hint}"));
             }
         }
         write_result(self.core.raft.add_learner(id, replica, false).await)?;
@@ -333,16 +340,16 @@ impl Editor<'_> {
     async fn promote(&self, key: NodeId) -> Result<u64, ChangeError> {
         let members = self.members();
         let Some(learner) = members.iter().rfind(|member| member.key == key) else {
-            return refuse("unknown_member", format!("{key} is not a member of the group; add it first"));
+            return refuse(RefusalCode::UnknownMember, format!("{key} is not a member of the group; add it first"));
         };
         if learner.voter {
-            return refuse("already_member", format!("{key} is a voter already"));
+            return refuse(RefusalCode::AlreadyMember, format!("{key} is a voter already"));
         }
         let voters = members.iter().filter(|member| member.voter);
         // Two replicas with one key share one seat.
         let seated: BTreeSet<NodeId> = voters.map(|member| member.key).filter(|seated| *seated != key).collect();
         if seated.len() >= usize::from(SEATS) {
-            return refuse("full", format!("all {SEATS} seats are taken; remove a voter first"));
+            return refuse(RefusalCode::Full, format!("all {SEATS} seats are taken; remove a voter first"));
         }
         self.wait_until_stable(learner.replica).await?;
         let id = learner.replica;
@@ -369,7 +376,7 @@ impl Editor<'_> {
         loop {
             let now = metrics.borrow_and_update().clone();
             let Some(member) = find_member(&now) else {
-                return refuse("unknown_member", format!("replica {id} is no longer a member of the group"));
+                return refuse(RefusalCode::UnknownMember, format!("replica {id} is no longer a member of the group"));
             };
             let is_behind = member.reachable != Some(true) || member.lag.is_none_or(|lag| lag > MAX_LAG);
             if is_behind && Instant::now() < deadline {
@@ -381,13 +388,13 @@ impl Editor<'_> {
             }
             if member.reachable != Some(true) {
                 let why = member.problem.map_or_else(String::new, |problem| format!(": {problem}"));
-                return refuse("unreachable", format!("{} does not answer{why}", member.address));
+                return refuse(RefusalCode::Unreachable, format!("{} does not answer{why}", member.address));
             }
             if member.lag.is_none_or(|lag| lag > MAX_LAG) {
                 let lacks = member.lag.map_or_else(|| "all".to_owned(), |lag| lag.to_string());
                 let detail =
                     format!("{} lacks {lacks} entries of the log, {MAX_LAG} are allowed; retry later", member.address);
-                return refuse("not_caught_up", detail);
+                return refuse(RefusalCode::NotCaughtUp, detail);
             }
             match timeout_at(until, metrics.changed()).await {
                 Err(_) => return Ok(()),
@@ -400,7 +407,7 @@ impl Editor<'_> {
     async fn remove(&self, key: NodeId) -> Result<u64, ChangeError> {
         let members = self.heard_members().await?;
         let Some(member) = members.iter().find(|member| member.key == key) else {
-            return refuse("unknown_member", format!("{key} is not a member of the group"));
+            return refuse(RefusalCode::UnknownMember, format!("{key} is not a member of the group"));
         };
         let id = member.replica;
         if !member.voter {
@@ -411,7 +418,7 @@ impl Editor<'_> {
         let before: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
         let after: Vec<&Member> = before.iter().copied().filter(|member| member.replica != id).collect();
         if after.is_empty() {
-            return refuse("quorum", "0 of 0 voters would remain: the last voter cannot be removed".into());
+            return refuse(RefusalCode::Quorum, "0 of 0 voters would remain: the last voter cannot be removed".into());
         }
         check_majority(&before, &after)?;
         if id == self.core.id {
@@ -453,7 +460,7 @@ fn check_majority(before: &[&Member], after: &[&Member]) -> Result<(), ChangeErr
         if answering <= all / 2 {
             let needed = all / 2 + 1;
             let detail = format!("{answering} of {all} voters {when}, {needed} are needed; bring one back first");
-            return refuse("quorum", detail);
+            return refuse(RefusalCode::Quorum, detail);
         }
     }
     Ok(())
@@ -467,9 +474,9 @@ fn write_result(written: WriteResult) -> Result<ClientWriteResponse<Types>, Chan
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(GroupError::NoLeader.into()),
         Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => Err(GroupError::Unknown.into()),
         Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)))) => {
-            refuse("busy", "another change of the group is not finished; retry later".into())
+            refuse(RefusalCode::Busy, "another change of the group is not finished; retry later".into())
         }
-        Err(RaftError::APIError(error)) => refuse("refused", error.to_string()),
+        Err(RaftError::APIError(error)) => refuse(RefusalCode::Refused, error.to_string()),
         Err(RaftError::Fatal(_)) => Err(GroupError::Stopped.into()),
     }
 }

@@ -164,11 +164,11 @@ impl ReplicaFiles {
         self.without_log
     }
 
-    /// Sets the identity of an empty log. A later invitation replaces it, as long as the log and the state are empty.
+    /// Sets the identity of an empty log. A later offer replaces it, as long as the log and the state are empty.
     ///
     /// # Errors
     /// [`OpenError`]: there is a log or a state already.
-    pub fn accept_invitation(&mut self, identity: Identity) -> Result<(), OpenError> {
+    pub fn accept_offer(&mut self, identity: Identity) -> Result<(), OpenError> {
         if self.head.vote.is_some() || self.head.last.is_some() || self.store.last_applied()?.applied.is_some() {
             return Err(OpenError::NotEmpty);
         }

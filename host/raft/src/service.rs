@@ -19,8 +19,8 @@ use wire::raft::{MESSAGE_BYTES, SNAPSHOT_BYTES};
 use crate::blocking::BlockingMode;
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
-use crate::invitation::InvitationError;
 use crate::messages::{self, calls, read_route};
+use crate::offer::OfferError;
 use crate::types::{self, Snapshot, Types};
 
 /// The gRPC service.
@@ -306,15 +306,15 @@ impl RaftService {
 
     async fn invite(&self, request: Request<pb::InviteRequest>) -> Result<Response<pb::InviteAnswer>, Status> {
         let caller = caller(&request)?;
-        let invite = calls::read_invitation(&request.into_inner())?;
+        let offer = calls::read_offer(&request.into_inner())?;
         let members = self.inner.core.get().map(Core::members);
         let member = members.is_some_and(|all| all.membership().nodes().any(|(_, replica)| replica.key == caller.0));
         let answer = if member || self.inner.roster.admits(&caller.0) {
-            self.inner.handle_invitation(caller, &invite).await
+            self.inner.handle_offer(caller, &offer).await
         } else {
-            Err(InvitationError::UnknownCaller(caller.0))
+            Err(OfferError::UnknownCaller(caller.0))
         };
-        Ok(Response::new(calls::write_invitation_answer(answer.map_err(|why| why.to_string()))))
+        Ok(Response::new(calls::write_offer_answer(answer.map_err(|why| why.to_string()))))
     }
 }
 

@@ -1,5 +1,5 @@
 //! Starts a replica. It creates a cluster, continues where it stopped, continues the state of an older release that
-//! wrote no log, or waits for an invitation.
+//! wrote no log, or waits for an offer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,10 +23,10 @@ use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
 use crate::group::{Core, Group, Inner, Leadership, Timing};
 use crate::introduce::Introducer;
-use crate::invitation::{Invitation, InvitationError};
 use crate::log::LogEnd;
 use crate::machine::Watcher;
 use crate::network::{Calls, Connector, Network};
+use crate::offer::{OfferError, ReplicaOffer};
 use crate::open::{OpenError, OpenReplica, ReplicaFiles};
 use crate::runtime;
 use crate::service::Roster;
@@ -98,7 +98,7 @@ pub struct GroupOptions {
     /// The command with which an empty super creates its cluster, if it may. A super that is not empty must belong to a
     /// cluster with the same id. The founder's name is this super's display name, even if it creates no cluster.
     pub create_cluster: CreateCluster,
-    /// Whether an empty super may create a cluster; otherwise it waits for an invitation.
+    /// Whether an empty super may create a cluster; otherwise it waits for an offer.
     pub may_create_cluster: bool,
 }
 
@@ -169,7 +169,7 @@ pub(crate) struct UnstartedReplica {
 
 impl Group {
     /// Opens this super's replica. A super that may create its cluster, and the only voter of a group, leads when this
-    /// returns. Any other super follows, or waits for an invitation: see [`Group::wait_until_joined`].
+    /// returns. Any other super follows, or waits for an offer: see [`Group::wait_until_joined`].
     ///
     /// # Errors
     /// [`StartError`].
@@ -331,21 +331,18 @@ fn check(options: &GroupOptions, state: &State, identity: Option<&Identity>) -> 
 }
 
 impl UnstartedReplica {
-    /// The identity that a leader gave this replica; `None` without an invitation.
-    pub(crate) fn invitation(&self) -> Option<Identity> {
+    /// The identity that a leader gave this replica; `None` without an offer.
+    pub(crate) fn offered_identity(&self) -> Option<Identity> {
         self.files.identity().cloned()
     }
 
-    /// Accepts an invitation. A later invitation replaces it, as long as the log and the state are empty.
-    pub(crate) fn accept_invitation(&mut self, invite: &Invitation) -> Result<(), InvitationError> {
-        if invite.cluster.id != self.cluster {
-            return Err(InvitationError::OtherCluster {
-                configured: self.cluster.clone(),
-                group: invite.cluster.clone(),
-            });
+    /// Accepts an offer. A later offer replaces it, as long as the log and the state are empty.
+    pub(crate) fn accept_offer(&mut self, offer: &ReplicaOffer) -> Result<(), OfferError> {
+        if offer.cluster.id != self.cluster {
+            return Err(OfferError::OtherCluster { configured: self.cluster.clone(), group: offer.cluster.clone() });
         }
-        let identity = Identity { cluster: invite.cluster.clone(), replica: invite.replica, key: self.key };
-        Ok(self.files.accept_invitation(identity)?)
+        let identity = Identity { cluster: offer.cluster.clone(), replica: offer.replica, key: self.key };
+        Ok(self.files.accept_offer(identity)?)
     }
 
     pub(crate) async fn start(self, identity: &Identity, timing: Timing) -> Result<(Core, LogEnd), StartError> {

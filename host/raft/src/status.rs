@@ -16,7 +16,7 @@ pub struct Member {
     /// The id of its replica.
     pub replica: u64,
     pub key: NodeId,
-    /// Its display name, as sent when it was invited; may be empty.
+    /// Its display name, as sent when it was added; may be empty.
     pub name: String,
     /// `host:port` of its gRPC server.
     pub address: String,

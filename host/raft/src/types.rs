@@ -1,5 +1,5 @@
-//! Conversions between openraft's types and those of the `store` crate. Only types of `store` and `wire` are stored or
-//! sent, so a new version of openraft cannot change the encoding of old data.
+//! Conversions between openraft's types and those of the `store` crate. Only types of `store` are stored, so
+//! a new version of openraft cannot change the encoding of old data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

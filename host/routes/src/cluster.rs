@@ -16,7 +16,7 @@ use kernel::base::limits::REASON_BYTES;
 use kernel::machine::command::{Command, OperateOnce, Operation};
 use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::is_printable;
-use raft::{ChangeError, GroupError};
+use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::tag::Tag;
 use serde::Serialize;
@@ -207,7 +207,7 @@ async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Resu
     let expected_index = by.if_match.log_index(current_index).map(|index| index.0);
     match group.change(ChangeRequest { expected_index, operator: by.operator.author().operator, ..change }).await {
         Ok(replica) => Ok(replica),
-        Err(ChangeError::Refused { code, .. }) if code == "changed" => {
+        Err(ChangeError::Refused { code: RefusalCode::Changed, .. }) => {
             app.await_linearizable().await?;
             Err(Tag::from(group.members_with_index()?.0).changed_problem("the group"))
         }
@@ -222,16 +222,21 @@ fn change_problem(error: ChangeError) -> Problem {
             .hint("look at `pingward cluster members` before you retry: the change may have been applied"),
         ChangeError::Group(error) => error.into(),
         ChangeError::Refused { code, detail } => {
-            let code = match code.as_str() {
-                "already_member" => Code::AlreadyMember,
-                "unknown_member" => Code::UnknownMember,
-                "full" => Code::GroupFull,
-                "busy" => Code::GroupBusy,
-                "unreachable" => Code::Unreachable,
-                "not_caught_up" => Code::NotCaughtUp,
-                "quorum" => Code::Quorum,
-                "invitation" => Code::Invitation,
-                _ => Code::ChangeRefused,
+            let code = match code {
+                RefusalCode::AlreadyMember => Code::AlreadyMember,
+                RefusalCode::UnknownMember => Code::UnknownMember,
+                RefusalCode::Full => Code::GroupFull,
+                RefusalCode::Busy => Code::GroupBusy,
+                RefusalCode::Unreachable => Code::Unreachable,
+                RefusalCode::NotCaughtUp => Code::NotCaughtUp,
+                RefusalCode::Quorum => Code::Quorum,
+                RefusalCode::OfferDeclined => Code::Invitation,
+                RefusalCode::DuplicateReplica
+                | RefusalCode::Changed
+                | RefusalCode::Refused
+                | RefusalCode::NotLeader
+                | RefusalCode::OnlyVoter
+                | RefusalCode::Other(_) => Code::ChangeRefused,
             };
             Problem::new(code, detail)
         }

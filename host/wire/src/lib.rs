@@ -24,6 +24,7 @@ pub mod message;
 pub mod convert;
 
 pub mod codec;
+mod codes;
 pub mod frames;
 mod group_error;
 mod io;

@@ -3,6 +3,8 @@
 
 use kernel::base::id::{Digest, NodeId};
 
+use crate::codes::codes;
+
 /// Maximum size of a command in the log, in bytes. The settlement of the largest cluster fits, with checks and with
 /// policies that change as much memory as they may by default. A settlement that does not fit would stop all rounds.
 pub const COMMAND_BYTES: usize = 128 << 20;
@@ -69,4 +71,35 @@ impl From<MembershipChange> for ChangeRequest {
     fn from(change: MembershipChange) -> Self {
         Self { change, expected_index: None, reason: String::new(), target: None, operator: None }
     }
+}
+
+codes! {
+    /// Why a membership change or a transfer of leadership was refused.
+    RefusalCode:
+    /// The super is a member already, or a voter already.
+    AlreadyMember "already_member",
+    /// No member, or no suitable voter, has the key.
+    UnknownMember "unknown_member",
+    /// The group has no free replica or seat.
+    Full "full",
+    /// A super that is needed does not answer.
+    Unreachable "unreachable",
+    /// The learner lacks too many entries.
+    NotCaughtUp "not_caught_up",
+    /// No majority would answer, before or after the change.
+    Quorum "quorum",
+    /// Another change is under way.
+    Busy "busy",
+    /// The super declined to become a replica.
+    OfferDeclined "invitation",
+    /// Two processes run as the same replica.
+    DuplicateReplica "twice",
+    /// The group has changed since the expected log index.
+    Changed "changed",
+    /// The operator's token is not valid, or openraft rejected the change.
+    Refused "refused",
+    /// This super has no leadership to transfer.
+    NotLeader "not_leader",
+    /// No other voter could take over leadership.
+    OnlyVoter "alone",
 }

@@ -2,39 +2,11 @@
 
 use std::fmt;
 
-macro_rules! codes {
-    ($($(#[$doc:meta])* $variant:ident $name:literal,)*) => {
-        /// A reason to reject records or a validator. Messages contain its name.
-        #[derive(Clone, Debug, PartialEq, Eq)]
-        pub enum RejectionCode {
-            $($(#[$doc])* $variant,)*
-            /// A reason that only newer releases know.
-            Other(String),
-        }
-
-        impl RejectionCode {
-            /// The name in messages.
-            #[must_use]
-            pub fn name(&self) -> &str {
-                match self {
-                    $(Self::$variant => $name,)*
-                    Self::Other(name) => name,
-                }
-            }
-        }
-
-        impl From<String> for RejectionCode {
-            fn from(name: String) -> Self {
-                match name.as_str() {
-                    $($name => Self::$variant,)*
-                    _ => Self::Other(name),
-                }
-            }
-        }
-    };
-}
+use crate::codes::codes;
 
 codes! {
+    /// A reason to reject records or a validator.
+    RejectionCode:
     /// A queue is full.
     Busy "busy",
     /// The node is stopping.

@@ -27,7 +27,7 @@ use net::network_faults::NetworkFaults;
 use node::StartOptions;
 use owner::Owner;
 use prometheus_client::metrics::counter::Counter;
-use raft::ChangeError;
+use raft::{ChangeError, RefusalCode};
 use records::RecordsPart;
 use supernode::SuperPart;
 use supernode::group::{Applied, Group};
@@ -117,7 +117,7 @@ impl Cluster {
                     match group.add(key, address.clone()).await {
                         Ok(_) => break,
                         // The promotion of the super before it may not have ended on the leader.
-                        Err(ChangeError::Refused { code, .. }) if code == "busy" => {
+                        Err(ChangeError::Refused { code: RefusalCode::Busy, .. }) => {
                             tokio::time::sleep(JOIN_RETRY).await
                         }
                         Err(error) => return Err(failed(error.to_string())),

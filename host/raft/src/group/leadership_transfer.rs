@@ -11,6 +11,7 @@ use kernel::base::id::NodeId;
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout_at};
+use wire::raft::RefusalCode;
 
 use super::{Core, Group, GroupError, Inner};
 use crate::members::{ChangeError, MAX_LAG, refuse};
@@ -26,13 +27,13 @@ impl Group {
     /// asked.
     ///
     /// # Errors
-    /// [`ChangeError::Refused`] with the code `not_leader`, `unknown_member`, `alone`, `unreachable` or `busy`;
+    /// [`ChangeError::Refused`] if no transfer is possible now;
     /// [`ChangeError::Group`]: no leader is known here.
     pub fn transfer_leadership(&self, to: Option<NodeId>) -> BoxFuture<'_, Result<NodeId, ChangeError>> {
         Box::pin(async move {
             let core = self.inner.core()?;
             let Ok(_guard) = self.inner.change_lock.try_lock() else {
-                return refuse("busy", "a change of the group is under way; retry when it is done".into());
+                return refuse(RefusalCode::Busy, "a change of the group is under way; retry when it is done".into());
             };
             *self.inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = None;
             self.inner.transfer_leadership(core, to, Instant::now() + TRANSFER_TIMEOUT).await
@@ -54,7 +55,7 @@ impl Inner {
             if !now.state.is_leader() {
                 let leader = now.current_leader.and_then(|id| core.replica(id));
                 let leader = leader.map_or_else(|| "nobody".to_owned(), |leader| leader.key.to_string());
-                return refuse("not_leader", format!("this super does not lead, {leader} does"));
+                return refuse(RefusalCode::NotLeader, format!("this super does not lead, {leader} does"));
             }
             now.vote
         };
@@ -82,7 +83,7 @@ impl Inner {
                     Err(_) if has_reachable_voter => {}
                     Err(_) => {
                         let detail = "none of the other voters answers; bring one back first";
-                        return refuse("unreachable", detail.into());
+                        return refuse(RefusalCode::Unreachable, detail.into());
                     }
                 }
             }
@@ -98,11 +99,14 @@ impl Inner {
                     let others = now.membership_config.membership().voter_ids().filter(|id| *id != core.id).count();
                     let detail =
                         format!("none of {others} other voters answers with an up-to-date log; bring one back first");
-                    return refuse("unreachable", detail);
+                    return refuse(RefusalCode::Unreachable, detail);
                 };
                 // openraft accepts no commands after the request to `target`. A new term ends that state.
                 core.raft.trigger().elect(false).await.map_err(|_| GroupError::Stopped)?;
-                refuse("unreachable", format!("replica {target} did not take over; this super remains the leader"))
+                refuse(
+                    RefusalCode::Unreachable,
+                    format!("replica {target} did not take over; this super remains the leader"),
+                )
             }
         }
     }
@@ -119,8 +123,11 @@ impl Inner {
         let voters: Vec<_> = voters.filter(|member| to.is_none_or(|to| member.key == to)).collect();
         if voters.is_empty() {
             return match to {
-                Some(to) => refuse("unknown_member", format!("no other voter of the group has the key {to}")),
-                None => refuse("alone", "this super is the only voter of its group: add another one first".into()),
+                Some(to) => refuse(RefusalCode::UnknownMember, format!("no other voter of the group has the key {to}")),
+                None => refuse(
+                    RefusalCode::OnlyVoter,
+                    "this super is the only voter of its group: add another one first".into(),
+                ),
             };
         }
         // A voter refuses to lead while it lacks entries. If it lacks only a few, it can still receive them before the

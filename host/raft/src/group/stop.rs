@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
+use wire::raft::RefusalCode;
 
 use super::{Group, Inner};
 use crate::members::ChangeError;
@@ -21,8 +22,7 @@ impl Group {
             {
                 match inner.transfer_leadership(core, None, Instant::now() + within).await {
                     Ok(leader) => tracing::info!(%leader, "leadership transferred"),
-                    // This replica does not lead, or is the only voter.
-                    Err(ChangeError::Refused { code, .. }) if code == "not_leader" || code == "alone" => {}
+                    Err(ChangeError::Refused { code: RefusalCode::NotLeader | RefusalCode::OnlyVoter, .. }) => {}
                     Err(error) => tracing::warn!(
                         %error,
                         "leadership transfer failed; a new leader will be elected after the timeout"

@@ -6,7 +6,7 @@ use kernel::machine::outcome::Reply;
 use rig::{Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote};
 use tokio::time::Duration;
 
-use crate::{ChangeError, Group, GroupError, Lane, LogRetention, StartError};
+use crate::{ChangeError, Group, GroupError, Lane, LogRetention, RefusalCode, StartError};
 
 mod addresses;
 mod authors;

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 
 use openraft::ChangeMembers;
 use store::Replica;
+use wire::raft::RefusalCode;
 
 use super::{ChangeError, Editor, check_majority, refuse};
-use crate::invitation::{AcceptedInvitation, Invitation};
 use crate::network::CallError;
+use crate::offer::{AcceptedOffer, ReplicaOffer};
 use crate::status::Member;
 
 /// Why a replica did not confirm that it runs at an address.
@@ -27,24 +28,23 @@ pub(super) enum ConfirmError {
 
 impl Editor<'_> {
     /// Asks a replica whether it runs at an address.
-    pub(super) async fn confirm_address(
-        &self,
-        member: &Member,
-        address: &str,
-    ) -> Result<AcceptedInvitation, ConfirmError> {
+    pub(super) async fn confirm_address(&self, member: &Member, address: &str) -> Result<AcceptedOffer, ConfirmError> {
         let (inner, core) = (self.inner, self.core);
         if member.replica == core.id {
             // A replica does not connect to itself.
             return if address == inner.address {
-                Ok(AcceptedInvitation { name: inner.name.clone(), run: inner.run })
+                Ok(AcceptedOffer { name: inner.name.clone(), run: inner.run })
             } else {
                 Err(ConfirmError::OtherAddress(inner.address.clone()))
             };
         }
         let replica = Replica { key: member.key, address: address.to_owned(), name: String::new() };
-        let invitation =
-            Invitation { cluster: core.machine.identity().cluster.clone(), replica: member.replica, check_only: true };
-        inner.calls.invite(&replica, &invitation).await?.map_err(ConfirmError::Declined)
+        let offer = ReplicaOffer {
+            cluster: core.machine.identity().cluster.clone(),
+            replica: member.replica,
+            check_only: true,
+        };
+        inner.calls.offer(&replica, &offer).await?.map_err(ConfirmError::Declined)
     }
 
     /// Changes the address of a replica that has confirmed it.
@@ -53,7 +53,7 @@ impl Editor<'_> {
         members: &[Member],
         member: &Member,
         address: String,
-        confirmed: AcceptedInvitation,
+        confirmed: AcceptedOffer,
     ) -> Result<u64, ChangeError> {
         let (id, key, before) = (member.replica, member.key, &member.address);
         if id != self.core.id
@@ -64,7 +64,7 @@ impl Editor<'_> {
                 "two processes are replica {id}, at {before} and at {address}: with a copied disk one vote counts twice. \
                  Stop one of them permanently"
             );
-            return refuse("twice", detail);
+            return refuse(RefusalCode::DuplicateReplica, detail);
         }
         // The moved replica is reachable at its new address.
         let after_move =

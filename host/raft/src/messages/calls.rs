@@ -8,12 +8,14 @@ use tonic::Status;
 use wire::GroupError;
 use wire::message::Malformed;
 use wire::pb::{self, Route};
-use wire::raft::{ADDRESS_BYTES, COMMAND_BYTES, ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES};
+use wire::raft::{
+    ADDRESS_BYTES, COMMAND_BYTES, ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES, RefusalCode,
+};
 use wire::text::Alphabet::Printable;
 
 use super::{EMPTY_ANSWER, read_place, read_route, read_text, write_place};
 use crate::encoding::decode_command;
-use crate::invitation::{AcceptedInvitation, Invitation};
+use crate::offer::{AcceptedOffer, ReplicaOffer};
 use crate::propose::ProposeResult;
 use crate::types::RaftPlace;
 
@@ -36,7 +38,7 @@ pub(crate) enum ChangeResult {
     /// Done: the id of the replica that was changed.
     Done(u64),
     /// The change was rejected.
-    Refused { code: String, detail: String },
+    Refused { code: RefusalCode, detail: String },
     /// It is not known whether the change was or will be made.
     Unknown,
 }
@@ -158,7 +160,7 @@ pub(crate) fn read_change_answer(from: pb::ChangeAnswer) -> Result<LeaderAnswer<
     Ok(match from.what.ok_or(EMPTY_ANSWER)? {
         What::Replica(replica) => LeaderAnswer::Answer(ChangeResult::Done(replica)),
         What::Refused(refused) => LeaderAnswer::Answer(ChangeResult::Refused {
-            code: read_text(refused.code, CODE_BYTES)?,
+            code: read_text(refused.code, CODE_BYTES)?.into(),
             detail: read_text(refused.detail, DETAIL_BYTES)?,
         }),
         What::NotLeader(not) => LeaderAnswer::NotLeader(not.leader),
@@ -171,7 +173,7 @@ pub(crate) fn write_change_answer(from: LeaderAnswer<ChangeResult>) -> pb::Chang
     let what = match from {
         LeaderAnswer::Answer(ChangeResult::Done(replica)) => What::Replica(replica),
         LeaderAnswer::Answer(ChangeResult::Refused { code, detail }) => What::Refused(Refused {
-            code: Printable.sanitize(&code, CODE_BYTES),
+            code: Printable.sanitize(code.name(), CODE_BYTES),
             detail: Printable.sanitize(&detail, DETAIL_BYTES),
         }),
         LeaderAnswer::Answer(ChangeResult::Unknown) => What::Unknown(Unknown {}),
@@ -184,30 +186,28 @@ pub(crate) fn read_removal(from: pb::RemovedRequest) -> Result<(Route, Exclusion
     Ok((read_route(from.route)?, Exclusion::Removed { at: from.at, reason: read_text(from.reason, REASON_BYTES)? }))
 }
 
-pub(crate) fn read_invitation(from: &pb::InviteRequest) -> Result<Invitation, Malformed> {
+pub(crate) fn read_offer(from: &pb::InviteRequest) -> Result<ReplicaOffer, Malformed> {
     let cluster = from.cluster.parse().map_err(|_| Malformed("a cluster that is not id#genesis"))?;
-    Ok(Invitation { cluster, replica: from.replica, check_only: from.known })
+    Ok(ReplicaOffer { cluster, replica: from.replica, check_only: from.known })
 }
 
-pub(crate) fn write_invitation(from: &Invitation) -> pb::InviteRequest {
+pub(crate) fn write_offer(from: &ReplicaOffer) -> pb::InviteRequest {
     pb::InviteRequest { cluster: from.cluster.to_string(), replica: from.replica, known: from.check_only }
 }
 
 /// The inner `Err` is the super's reason for declining.
-pub(crate) fn read_invitation_answer(from: pb::InviteAnswer) -> Result<Result<AcceptedInvitation, String>, Malformed> {
+pub(crate) fn read_offer_answer(from: pb::InviteAnswer) -> Result<Result<AcceptedOffer, String>, Malformed> {
     use pb::invite_answer::{Accepted, What};
     Ok(match from.what.ok_or(EMPTY_ANSWER)? {
-        What::Accepted(Accepted { name, life }) => {
-            Ok(AcceptedInvitation { name: read_text(name, NAME_BYTES)?, run: life })
-        }
+        What::Accepted(Accepted { name, life }) => Ok(AcceptedOffer { name: read_text(name, NAME_BYTES)?, run: life }),
         What::Refused(refused) => Err(read_text(refused.why, DETAIL_BYTES)?),
     })
 }
 
-pub(crate) fn write_invitation_answer(from: Result<AcceptedInvitation, String>) -> pb::InviteAnswer {
+pub(crate) fn write_offer_answer(from: Result<AcceptedOffer, String>) -> pb::InviteAnswer {
     use pb::invite_answer::{Accepted, Refused, What};
     let what = match from {
-        Ok(AcceptedInvitation { name, run }) => {
+        Ok(AcceptedOffer { name, run }) => {
             What::Accepted(Accepted { name: Printable.sanitize(&name, NAME_BYTES), life: run })
         }
         Err(why) => What::Refused(Refused { why: Printable.sanitize(&why, DETAIL_BYTES) }),

@@ -11,12 +11,12 @@ use proptest::prelude::*;
 use prost::Message;
 use store::{Exclusion, LogEntry, Payload};
 use wire::GroupError;
-use wire::raft::{ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES};
+use wire::raft::{ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES, RefusalCode};
 
 use super::calls::*;
 use super::*;
 use crate::encoding::encode_command;
-use crate::invitation::{AcceptedInvitation, Invitation};
+use crate::offer::{AcceptedOffer, ReplicaOffer};
 
 const ROUTE: Route = Route { from: 1, to: 2 };
 const VOTE: pb::LeaderVote = pb::LeaderVote { term: 3, replica: 1, committed: true };
@@ -106,7 +106,7 @@ proptest! {
                 prop_assert_eq!(read_change(round_trip(&write_change(ROUTE, ours.clone()))), Ok((ROUTE, ours)));
             }
         }
-        let refused = ChangeResult::Refused { code: "quorum".into(), detail: text.clone() };
+        let refused = ChangeResult::Refused { code: RefusalCode::Quorum, detail: text.clone() };
         for ours in [ChangeResult::Done(number), refused, ChangeResult::Unknown].map(LeaderAnswer::Answer) {
             prop_assert_eq!(read_change_answer(round_trip(&write_change_answer(ours.clone()))), Ok(ours));
         }
@@ -114,12 +114,12 @@ proptest! {
         prop_assert_eq!(read_removal(removal), Ok((ROUTE, Exclusion::Removed { at: number, reason: text.clone() })));
         for check_only in [false, true] {
             let cluster = "lab#000102030405060708090a0b0c0d0e0f".parse().unwrap();
-            let ours = Invitation { cluster, replica: number, check_only };
-            prop_assert_eq!(read_invitation(&round_trip(&write_invitation(&ours))), Ok(ours));
+            let ours = ReplicaOffer { cluster, replica: number, check_only };
+            prop_assert_eq!(read_offer(&round_trip(&write_offer(&ours))), Ok(ours));
         }
         let name = text.chars().take(NAME_BYTES).collect();
-        for ours in [Ok(AcceptedInvitation { name, run: number }), Err(text)] {
-            prop_assert_eq!(read_invitation_answer(round_trip(&write_invitation_answer(ours.clone()))), Ok(ours));
+        for ours in [Ok(AcceptedOffer { name, run: number }), Err(text)] {
+            prop_assert_eq!(read_offer_answer(round_trip(&write_offer_answer(ours.clone()))), Ok(ours));
         }
     }
 }
@@ -211,16 +211,26 @@ fn an_empty_message_is_malformed_everywhere() {
     assert!(read_change(pb::ChangeRequest::default()).is_err());
     assert!(read_change_answer(pb::ChangeAnswer::default()).is_err());
     assert!(read_removal(pb::RemovedRequest::default()).is_err());
-    assert!(read_invitation(&pb::InviteRequest::default()).is_err());
-    assert!(read_invitation_answer(pb::InviteAnswer::default()).is_err());
+    assert!(read_offer(&pb::InviteRequest::default()).is_err());
+    assert!(read_offer_answer(pb::InviteAnswer::default()).is_err());
+}
+
+#[test]
+fn a_refusal_keeps_the_name_of_its_code() {
+    for (code, name) in [(RefusalCode::OfferDeclined, "invitation"), (RefusalCode::Other("newer".into()), "newer")] {
+        let ours = LeaderAnswer::Answer(ChangeResult::Refused { code, detail: String::new() });
+        let refused = pb::change_answer::Refused { code: name.into(), detail: String::new() };
+        let sent = pb::ChangeAnswer { what: Some(pb::change_answer::What::Refused(refused)) };
+        assert_eq!((write_change_answer(ours.clone()), read_change_answer(sent.clone())), (sent, Ok(ours)));
+    }
 }
 
 #[test]
 fn a_refusal_is_sent_within_its_limit() {
     let long = "\u{202e}é".repeat(4_000);
-    let refused = |detail| LeaderAnswer::Answer(ChangeResult::Refused { code: "quorum".into(), detail });
+    let refused = |detail| LeaderAnswer::Answer(ChangeResult::Refused { code: RefusalCode::Quorum, detail });
     assert_eq!(read_change_answer(write_change_answer(refused(long.clone()))), Ok(refused("?".repeat(DETAIL_BYTES))));
-    let send = |answer| read_invitation_answer(write_invitation_answer(answer)).unwrap();
+    let send = |answer| read_offer_answer(write_offer_answer(answer)).unwrap();
     assert!(send(Err(long.clone())).is_err());
-    assert_eq!(send(Ok(AcceptedInvitation { name: long, run: 1 })).unwrap().name, "?".repeat(NAME_BYTES));
+    assert_eq!(send(Ok(AcceptedOffer { name: long, run: 1 })).unwrap().name, "?".repeat(NAME_BYTES));
 }

@@ -25,15 +25,15 @@ use wire::raft::ChangeRequest;
 
 use super::{CHANNELS, CONNECT_WITHIN, KEEP_ALIVE, KEEP_ALIVE_ANSWER, Lane, WINDOW_BYTES, client};
 use crate::dial::Dialer;
-use crate::invitation::{AcceptedInvitation, Invitation};
 use crate::messages::calls::{self as convert, ChangeResult, LeaderAnswer};
+use crate::offer::{AcceptedOffer, ReplicaOffer};
 use crate::propose::ProposeResult;
 use crate::types::RaftPlace;
 
 /// Time for a removed replica to confirm the notification.
 const REMOVED_WITHIN: Duration = Duration::from_secs(5);
-/// Time for the answer to an invitation: the other side writes one row.
-const INVITE_WITHIN: Duration = Duration::from_secs(10);
+/// Time for the answer to an offer: the other side writes one row.
+const OFFER_WITHIN: Duration = Duration::from_secs(10);
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -162,16 +162,16 @@ impl Calls {
         self.call((route.to, false), to, Instant::now() + REMOVED_WITHIN, call).await.map(|_| ())
     }
 
-    /// Invites an empty super to be a replica. The inner result is the super's answer: `Err` is its reason to decline.
-    pub(crate) async fn invite(
+    /// Offers a replica id to an empty super. The inner `Err` is its reason to decline.
+    pub(crate) async fn offer(
         &self,
         to: &Replica,
-        invite: &Invitation,
-    ) -> Result<Result<AcceptedInvitation, String>, CallError> {
-        let message = convert::write_invitation(invite);
+        offer: &ReplicaOffer,
+    ) -> Result<Result<AcceptedOffer, String>, CallError> {
+        let message = convert::write_offer(offer);
         let call = |mut client: RaftClient<Channel>| async move { client.invite(message).await };
-        let answer = self.call((invite.replica, true), to, Instant::now() + INVITE_WITHIN, call).await?;
-        check_answer(to, convert::read_invitation_answer(answer))
+        let answer = self.call((offer.replica, true), to, Instant::now() + OFFER_WITHIN, call).await?;
+        check_answer(to, convert::read_offer_answer(answer))
     }
 
     async fn call<T, F>(

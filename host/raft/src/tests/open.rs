@@ -130,10 +130,10 @@ async fn a_log_whose_state_is_missing_is_rejected() {
 }
 
 #[tokio::test]
-async fn the_latest_invitation_sets_the_identity_of_an_empty_replica() {
+async fn the_latest_offer_sets_the_identity_of_an_empty_replica() {
     let disks = Disks::memory();
     for replica in [7, 9] {
-        disks.files().accept_invitation(identity(replica)).unwrap();
+        disks.files().accept_offer(identity(replica)).unwrap();
         assert_eq!(disks.files().identity(), Some(&identity(replica)));
     }
     let mut opened = start(&disks, identity(9)).unwrap();
@@ -143,10 +143,10 @@ async fn the_latest_invitation_sets_the_identity_of_an_empty_replica() {
         .await
         .unwrap();
     close(opened);
-    assert!(matches!(disks.files().accept_invitation(identity(11)), Err(OpenError::NotEmpty)));
+    assert!(matches!(disks.files().accept_offer(identity(11)), Err(OpenError::NotEmpty)));
     let old = Disks::memory();
     state_without_log(&old.state);
-    assert!(matches!(old.files().accept_invitation(identity(11)), Err(OpenError::NotEmpty)));
+    assert!(matches!(old.files().accept_offer(identity(11)), Err(OpenError::NotEmpty)));
 }
 
 #[test]

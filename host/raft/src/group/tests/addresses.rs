@@ -3,7 +3,7 @@
 use super::*;
 use crate::Member;
 
-fn refused(error: ChangeError) -> (String, String) {
+fn refused(error: ChangeError) -> (RefusalCode, String) {
     match error {
         ChangeError::Refused { code, detail } => (code, detail),
         ChangeError::Group(error) => panic!("{error}"),
@@ -103,7 +103,7 @@ async fn the_only_super_of_a_group_can_move() {
     setup.host = "elsewhere:7001".into();
     let node = Node::start(&network, &setup, false).await;
     let (code, detail) = refused(in_time(node.group.add(key(0), "nowhere:7001".into())).await.unwrap_err());
-    assert_eq!(code, "already_member", "{detail}");
+    assert_eq!(code, RefusalCode::AlreadyMember, "{detail}");
     assert!(detail.contains("reached at elsewhere:7001"), "{detail}");
     assert_eq!(in_time(node.group.add(key(0), setup.address())).await, Ok(0));
     assert_eq!(find_member(&node, key(0)).address, "elsewhere:7001");
@@ -117,15 +117,15 @@ async fn only_the_replica_itself_can_confirm_a_new_address() {
     let empty = SuperSetup { host: "elsewhere:7001".into(), ..SuperSetup::new(2) };
     let other = Node::start(&network, &empty, false).await;
     let (code, detail) = refused(in_time(nodes[0].group.add(key(2), empty.address())).await.unwrap_err());
-    assert_eq!(code, "already_member", "{detail}");
+    assert_eq!(code, RefusalCode::AlreadyMember, "{detail}");
     assert!(detail.contains("elsewhere:7001: this super belongs to no group yet"), "{detail}");
     assert_eq!(other.group.replica(), None, "it stays empty");
-    // This invitation gives the other process the same replica id, as a copy of the disk would.
+    // This offer gives the other process the same replica id, as a copy of the disk would.
     let cluster = rig::cluster();
-    let invite = crate::invitation::Invitation { cluster, replica: id, check_only: false };
-    other.group.inner.handle_invitation(crate::Caller(key(0)), &invite).await.unwrap();
+    let offer = crate::offer::ReplicaOffer { cluster, replica: id, check_only: false };
+    other.group.inner.handle_offer(crate::Caller(key(0)), &offer).await.unwrap();
     let (code, detail) = refused(in_time(nodes[0].group.add(key(2), empty.address())).await.unwrap_err());
-    assert_eq!(code, "twice", "{detail}");
+    assert_eq!(code, RefusalCode::DuplicateReplica, "{detail}");
     assert!(detail.contains(&format!("replica {id}, at super-2:7001 and at elsewhere:7001")), "{detail}");
     assert_eq!(find_member(&nodes[0], key(2)).address, "super-2:7001");
     // A super that lost its disk and moved is another replica.
@@ -147,8 +147,8 @@ async fn an_address_change_needs_a_reachable_majority() {
     let _moved = Node::start(&network, &setup, false).await;
     let (code, detail) = refused(in_time(nodes[0].group.add(key(3), setup.address())).await.unwrap_err());
     assert_eq!(
-        (code.as_str(), detail.starts_with("2 of 4 voters answer now, 3 are needed")),
-        ("quorum", true),
+        (code, detail.starts_with("2 of 4 voters answer now, 3 are needed")),
+        (RefusalCode::Quorum, true),
         "{detail}"
     );
 }

@@ -6,9 +6,9 @@ use wire::raft::{ChangeRequest, MembershipChange};
 
 use super::*;
 use crate::Connector as _;
-use crate::invitation::Invitation;
+use crate::offer::ReplicaOffer;
 
-fn refused(error: ChangeError) -> (String, String) {
+fn refused(error: ChangeError) -> (RefusalCode, String) {
     match error {
         ChangeError::Refused { code, detail } => (code, detail),
         ChangeError::Group(error) => panic!("{error}"),
@@ -24,19 +24,19 @@ async fn a_super_is_added_promoted_and_removed() {
     );
     in_time(first.group.propose(join(0))).await.unwrap().unwrap();
     let (code, detail) = refused(in_time(first.group.promote(key(1))).await.unwrap_err());
-    assert_eq!(code, "unknown_member", "{detail}");
+    assert_eq!(code, RefusalCode::UnknownMember, "{detail}");
     let id = in_time(first.group.add(key(1), second.setup.address())).await.unwrap();
     second.wait_for_members(1).await;
     assert_eq!(second.group.replica(), Some(id));
     let (code, _) = refused(in_time(first.group.add(key(1), second.setup.address())).await.unwrap_err());
-    assert_eq!(code, "already_member");
+    assert_eq!(code, RefusalCode::AlreadyMember);
     promote(&first, key(1)).await;
     let members = first.group.members().unwrap();
     let seats: Vec<_> =
         members.iter().map(|member| (member.replica, member.voter, member.seat.map(|seat| seat.0))).collect();
     assert_eq!(seats, [(0, true, Some(0)), (id, true, Some(1))]);
     assert_eq!(members.iter().filter(|member| member.leader).count(), 1);
-    // The second super sent its name when it was invited.
+    // The second super sent its name when it accepted the offer.
     for node in [&first, &second] {
         node.group.linearizable().await.unwrap();
         let names: Vec<_> =
@@ -48,7 +48,7 @@ async fn a_super_is_added_promoted_and_removed() {
     assert_eq!(in_time(second.group.remove(key(1))).await.unwrap(), id);
     assert_eq!(first.group.members().unwrap().len(), 1);
     let (code, detail) = refused(in_time(first.group.remove(key(0))).await.unwrap_err());
-    assert_eq!((code.as_str(), detail.starts_with("0 of 0")), ("quorum", true), "{detail}");
+    assert_eq!((code, detail.starts_with("0 of 0")), (RefusalCode::Quorum, true), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,12 +60,12 @@ async fn a_super_can_be_promoted_before_its_first_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_invited_super_starts_even_if_the_first_message_is_cancelled() {
+async fn a_super_with_an_offer_starts_even_if_the_first_message_is_cancelled() {
     let (network, nodes) = group(1).await;
     let second = Node::start(&network, &SuperSetup::new(1), false).await;
     let (inner, caller) = (&second.group.inner, crate::Caller(key(0)));
     let cluster = nodes[0].group.read(|state| state.meta.cluster.clone());
-    inner.handle_invitation(caller, &Invitation { cluster, replica: 9, check_only: false }).await.unwrap();
+    inner.handle_offer(caller, &ReplicaOffer { cluster, replica: 9, check_only: false }).await.unwrap();
     tokio::select! {
         biased;
         _ = inner.core_for(caller, 9) => panic!("the start has ended before it could be cancelled"),
@@ -83,8 +83,8 @@ async fn a_change_that_would_lose_the_quorum_is_refused_with_the_numbers() {
     let at = leader(&nodes).await;
     let (code, detail) = refused(in_time(nodes[at].group.remove(key(1))).await.unwrap_err());
     assert_eq!(
-        (code.as_str(), detail.as_str()),
-        ("quorum", "1 of 2 voters would remain reachable, 2 are needed; bring one back first")
+        (code, detail.as_str()),
+        (RefusalCode::Quorum, "1 of 2 voters would remain reachable, 2 are needed; bring one back first")
     );
     // A voter that does not answer can be removed.
     in_time(nodes[at].group.remove(key(2))).await.unwrap();
@@ -111,27 +111,27 @@ async fn a_super_that_lost_its_disk_returns_as_another_replica() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_super_of_another_cluster_declines_an_invitation() {
+async fn a_super_of_another_cluster_declines_an_offer() {
     let network = Arc::new(TestNetwork::default());
     let first = Node::start(&network, &SuperSetup::new(0), true).await;
     let (code, detail) = refused(in_time(first.group.add(key(5), "super-5:7001".into())).await.unwrap_err());
-    assert_eq!(code, "unreachable", "{detail}");
+    assert_eq!(code, RefusalCode::Unreachable, "{detail}");
     let other = Node::start_with(&network, &SuperSetup::new(1), false, |options| {
         options.create_cluster.cluster.id = "field".into()
     })
     .await;
     let (code, detail) = refused(in_time(first.group.add(key(1), other.setup.address())).await.unwrap_err());
-    assert_eq!(code, "invitation", "{detail}");
+    assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
     assert!(detail.contains("field") && detail.contains("lab#"), "{detail}");
     let strange = Node::start_with(&network, &SuperSetup::new(2), false, |options| {
         options.roster = Arc::new(rig::KnownSupers::default())
     })
     .await;
     let (code, detail) = refused(in_time(first.group.add(key(2), strange.setup.address())).await.unwrap_err());
-    assert_eq!(code, "invitation", "{detail}");
+    assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
     let founder = Node::start(&network, &SuperSetup::new(3), true).await;
     let (code, detail) = refused(in_time(first.group.add(key(3), founder.setup.address())).await.unwrap_err());
-    assert_eq!(code, "invitation", "{detail}");
+    assert_eq!(code, RefusalCode::OfferDeclined, "{detail}");
     assert_eq!(first.group.members().unwrap().len(), 1);
 }
 

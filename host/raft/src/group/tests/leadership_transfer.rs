@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn code(error: ChangeError) -> String {
+fn code(error: ChangeError) -> RefusalCode {
     match error {
         ChangeError::Refused { code, .. } => code,
         ChangeError::Group(error) => panic!("{error}"),
@@ -13,9 +13,15 @@ fn code(error: ChangeError) -> String {
 async fn a_running_leader_transfers_leadership_to_the_chosen_voter() {
     let (_network, nodes) = group(3).await;
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
-    assert_eq!(code(in_time(nodes[1].group.transfer_leadership(None)).await.unwrap_err()), "not_leader");
-    assert_eq!(code(in_time(nodes[0].group.transfer_leadership(Some(key(7)))).await.unwrap_err()), "unknown_member");
-    assert_eq!(code(in_time(nodes[0].group.transfer_leadership(Some(key(0)))).await.unwrap_err()), "unknown_member");
+    assert_eq!(code(in_time(nodes[1].group.transfer_leadership(None)).await.unwrap_err()), RefusalCode::NotLeader);
+    assert_eq!(
+        code(in_time(nodes[0].group.transfer_leadership(Some(key(7)))).await.unwrap_err()),
+        RefusalCode::UnknownMember
+    );
+    assert_eq!(
+        code(in_time(nodes[0].group.transfer_leadership(Some(key(0)))).await.unwrap_err()),
+        RefusalCode::UnknownMember
+    );
     for to in [2, 1, 0, 2] {
         let at = leader(&nodes).await;
         let began = tokio::time::Instant::now();
@@ -35,7 +41,10 @@ async fn a_leader_without_a_transfer_target_remains_leader() {
     nodes.pop().unwrap().kill().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let before = *nodes[0].group.leadership().borrow();
-    assert_eq!(code(in_time(nodes[0].group.transfer_leadership(Some(key(2)))).await.unwrap_err()), "unreachable");
+    assert_eq!(
+        code(in_time(nodes[0].group.transfer_leadership(Some(key(2)))).await.unwrap_err()),
+        RefusalCode::Unreachable
+    );
     assert_eq!(*nodes[0].group.leadership().borrow(), before, "no voter was asked");
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
     assert_eq!(
@@ -45,7 +54,7 @@ async fn a_leader_without_a_transfer_target_remains_leader() {
     );
     let network = Arc::new(TestNetwork::default());
     let alone = Node::start(&network, &SuperSetup::new(0), true).await;
-    assert_eq!(code(in_time(alone.group.transfer_leadership(None)).await.unwrap_err()), "alone");
+    assert_eq!(code(in_time(alone.group.transfer_leadership(None)).await.unwrap_err()), RefusalCode::OnlyVoter);
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,7 +39,7 @@ async fn many_commands_are_answered_in_their_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_super_that_may_not_create_a_cluster_waits_for_an_invitation() {
+async fn an_empty_super_that_may_not_create_a_cluster_waits_for_an_offer() {
     let network = Arc::new(TestNetwork::default());
     let node = Node::start(&network, &SuperSetup::new(3), false).await;
     assert_eq!(node.group.propose(join(1)).await, Err(GroupError::NotInGroup));

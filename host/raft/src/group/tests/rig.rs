@@ -373,13 +373,12 @@ pub(crate) async fn add_voter(leader: &Node, node: &Node) {
 
 /// Promotes a super as soon as it has caught up.
 pub(crate) async fn promote(leader: &Node, key: NodeId) {
+    use crate::RefusalCode::{NotCaughtUp, Quorum, Unreachable};
     in_time(async {
         loop {
             match leader.group.promote(key).await {
                 Ok(_) => return,
-                Err(crate::ChangeError::Refused { code, .. })
-                    if ["not_caught_up", "unreachable", "quorum"].contains(&code.as_str()) =>
-                {
+                Err(crate::ChangeError::Refused { code: NotCaughtUp | Unreachable | Quorum, .. }) => {
                     // The super is still receiving entries that it lacks. Sleeping gives it time: simulated time
                     // advances only when no other task can run.
                     tokio::time::sleep(Duration::from_millis(20)).await;

@@ -127,7 +127,7 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
         in_time(other.group.wait_until_joined()).await.unwrap();
         in_time(async {
             while let Err(error) = supers[0].group.promote(key(n)).await {
-                assert!(matches!(&error, ChangeError::Refused { code, .. } if code != "full"), "{error}");
+                assert!(matches!(&error, ChangeError::Refused { code, .. } if *code != RefusalCode::Full), "{error}");
                 tokio::task::yield_now().await;
             }
         })

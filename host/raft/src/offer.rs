@@ -1,12 +1,11 @@
-//! The invitation of an empty super into a group, and its answers.
+//! The leader's offer of a replica id to an empty super, and its answers. Protobuf calls it `Invite`.
 
 use kernel::base::id::{ClusterId, NodeId};
 
 use crate::open::OpenError;
 
-/// Invites an empty super to be a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Invitation {
+pub(crate) struct ReplicaOffer {
     /// The cluster that the super joins.
     pub(crate) cluster: ClusterId,
     /// The id of the replica.
@@ -15,9 +14,9 @@ pub(crate) struct Invitation {
     pub(crate) check_only: bool,
 }
 
-/// The answer of a super that accepts an invitation.
+/// The answer of a super that accepts an offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AcceptedInvitation {
+pub(crate) struct AcceptedOffer {
     /// Its display name.
     pub(crate) name: String,
     /// A random number of the process run. If two answers have different numbers, two processes use the same key.
@@ -26,7 +25,7 @@ pub(crate) struct AcceptedInvitation {
 
 /// Why a super declines. The leader shows the message to the operator.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InvitationError {
+pub(crate) enum OfferError {
     #[error("{0} is not among the supers that its config names")]
     UnknownCaller(NodeId),
     #[error("its config says cluster.id = \"{configured}\", the group is {group}")]
@@ -34,9 +33,9 @@ pub(crate) enum InvitationError {
     #[error("this super is replica {replica} of {cluster}; to add it elsewhere, stop it and give it an empty data_dir")]
     AlreadyReplica { replica: u64, cluster: ClusterId },
     #[error("this super was invited as replica {replica} of {cluster}")]
-    OtherInvitation { replica: u64, cluster: ClusterId },
+    OtherOffer { replica: u64, cluster: ClusterId },
     #[error("this super belongs to no group yet")]
-    NotInvited,
+    NoOffer,
     #[error("this replica is starting; retry")]
     Starting,
     #[error(transparent)]
