@@ -23,10 +23,11 @@ impl BlockingMode {
     ) -> io::Result<T> {
         match self {
             Self::Inline => work(),
-            Self::OnThreads => match tokio::task::spawn_blocking(work).await {
-                Ok(done) => done,
-                Err(error) => Err(io::Error::other(error)),
-            },
+            Self::OnThreads => {
+                // With the box, tokio's code for a task is compiled for each type of result, and not for each caller.
+                let work: Box<dyn FnOnce() -> io::Result<T> + Send> = Box::new(work);
+                tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
+            }
         }
     }
 }

@@ -12,7 +12,7 @@ mod snapshots;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use kernel::base::id::{LogIndex, RoundId};
@@ -190,7 +190,11 @@ impl Machine {
 
     /// Reads the state after the last entry that is applied. Keep `f` short: no entry is applied while it runs.
     pub fn read<T>(&self, f: impl FnOnce(&State) -> T) -> T {
-        f(&self.shared.state.read())
+        f(&self.lock_state())
+    }
+
+    pub(crate) fn lock_state(&self) -> RwLockReadGuard<'_, State> {
+        self.shared.state.read()
     }
 
     /// The last applied entry, and the members at that point.

@@ -29,6 +29,7 @@ use crate::group::{Core, Group, GroupError, Inner};
 use crate::messages::calls::{ChangeResult, LeaderAnswer};
 use crate::network::CallError;
 use crate::offer::ReplicaOffer;
+use crate::runtime;
 use crate::status::{self, Member};
 use crate::types::Types;
 
@@ -440,11 +441,11 @@ impl Editor<'_> {
         let to = Replica { key: member.key, address: member.address.clone(), name: String::new() };
         let reason = self.inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner).reason.clone();
         let at = status::membership_index(&self.metrics()).0;
-        tokio::spawn(async move {
+        runtime::spawn(Box::pin(async move {
             if let Err(error) = calls.notify_removed(route, &to, at, reason).await {
                 tracing::debug!(%error, "the removed super could not be notified");
             }
-        });
+        }));
     }
 
     async fn change(&self, change: ChangeMembers<u64, Replica>) -> Result<(), ChangeError> {

@@ -11,13 +11,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
 use openraft::RaftNetworkFactory;
 use store::Replica;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
-use tower::service_fn;
+use tower::{Service, service_fn};
 pub use wire::Io;
 use wire::pb::Route;
 use wire::pb::raft_client::RaftClient;
@@ -147,22 +148,37 @@ pub fn connect(connector: Arc<dyn Connector>, to: &Replica, lane: Lane) -> Chann
 
 fn lazy_channel(dialer: Dialer, addresses: ReplicaAddresses, id: u64, to: &Replica, lane: Lane) -> Channel {
     let to = to.clone();
-    let connect = service_fn(move |_: Uri| {
+    let dial = move || -> Connecting {
         let current = addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
         let to = current.filter(|current| current.key == to.key).unwrap_or_else(|| to.clone());
         let dialer = dialer.clone();
-        async move {
-            let connected = tokio::time::timeout(CONNECT_WITHIN, dialer.dial(&to, lane)).await;
-            connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map(TokioIo::new)
-        }
-    });
+        Box::pin(async move { dialer.dial(&to, lane).await })
+    };
+    endpoint().buffer_size(WAITING).connect_with_connector_lazy(tonic_connector(Box::new(dial)))
+}
+
+fn endpoint() -> Endpoint {
     Endpoint::from_static("http://pingward.node")
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_ANSWER)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
-        .buffer_size(WAITING)
-        .connect_with_connector_lazy(connect)
+}
+
+type Connection = TokioIo<Box<dyn Io>>;
+
+/// Connects with `dial`, within the time limit. tonic's client is compiled for each type of connector, so all channels
+/// use this one.
+fn tonic_connector(
+    mut dial: Box<dyn FnMut() -> Connecting + Send>,
+) -> impl Service<Uri, Response = Connection, Error = io::Error, Future = BoxFuture<'static, io::Result<Connection>>> {
+    service_fn(move |_: Uri| -> BoxFuture<'static, _> {
+        let connecting = dial();
+        Box::pin(async move {
+            let connected = tokio::time::timeout(CONNECT_WITHIN, connecting).await;
+            connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map(TokioIo::new)
+        })
+    })
 }
 
 fn client(channel: Channel) -> RaftClient<Channel> {

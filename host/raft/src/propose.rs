@@ -27,6 +27,7 @@ use crate::encoding;
 use crate::group::{Core, GroupError, Inner};
 use crate::messages::calls::LeaderAnswer;
 use crate::network::CallError;
+use crate::runtime;
 use crate::types::{Proposal, RaftPlace, Types};
 
 /// Time limit for an answer: long enough for an election and a slow disk, short enough for a user who waits.
@@ -136,7 +137,7 @@ impl Inner {
             waiting.len() == 1
         };
         if is_first {
-            tokio::spawn(Self::forward_waiting(Arc::clone(inner), leader));
+            runtime::spawn(Box::pin(Self::forward_waiting(Arc::clone(inner), leader)));
         }
         vec![
             timeout_at(deadline, attempt)

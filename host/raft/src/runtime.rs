@@ -9,12 +9,18 @@ use std::future::Future;
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime};
 
 pub(crate) use random::{RandomSource, random_u64};
 pub use random::{SeedGuard, seed};
 pub(crate) use watch::Watch;
+
+/// Starts a task. tokio's code for a task is compiled for each type of future, so this takes a boxed one.
+pub(crate) fn spawn<T: Send + 'static>(task: BoxFuture<'static, T>) -> tokio::task::JoinHandle<T> {
+    tokio::spawn(task)
+}
 
 /// The tokio runtime with repeatable random numbers and a repeatable wake-up order.
 #[derive(Debug)]
@@ -38,7 +44,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        spawn(Box::pin(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -251,17 +251,17 @@ impl Group {
             stopped: CancellationToken::new(),
         });
         let group = Self { inner };
-        tokio::spawn(Inner::watch_leadership(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_answers(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_joint(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_members(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_log(Arc::clone(&group.inner), options.log_retention));
-        tokio::spawn(Inner::write_checkpoints(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_exclusion(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_disk(Arc::clone(&group.inner), log_disk));
-        tokio::spawn(Inner::watch_clocks(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_health(Arc::clone(&group.inner)));
-        tokio::spawn(Inner::watch_addresses(Arc::clone(&group.inner)));
+        runtime::spawn(Box::pin(Inner::watch_leadership(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_answers(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_joint(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_members(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_log(Arc::clone(&group.inner), options.log_retention)));
+        runtime::spawn(Box::pin(Inner::write_checkpoints(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_exclusion(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_disk(Arc::clone(&group.inner), log_disk)));
+        runtime::spawn(Box::pin(Inner::watch_clocks(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_health(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::watch_addresses(Arc::clone(&group.inner))));
         if let Some(identity) = identity {
             // A voter that is not the only one has to wait for the others, even if the state does not list them yet.
             let is_only_voter = if voters.is_empty() { creates_cluster } else { voters == [[identity.replica]] };

@@ -53,10 +53,9 @@ impl StateView {
     }
 
     pub(crate) fn read<T>(&self, f: impl FnOnce(&State) -> T) -> T {
-        match self.machine.get() {
-            Some(machine) => machine.read(f),
-            None => f(&self.empty),
-        }
+        // `f` is called in one place, so that its code is not inlined twice.
+        let state = self.machine.get().map(Machine::lock_state);
+        f(state.as_deref().unwrap_or(&self.empty))
     }
 
     pub(crate) fn applied(&self) -> watch::Receiver<Applied> {

@@ -29,6 +29,9 @@ use crate::types::{RaftVote, Snapshot, Types};
 /// An append without an answer for this time is considered lost. The time allows for a slow disk on the other side.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
+type AppendStream = BoxStream<'static, AppendEntriesRequest<Types>>;
+type AnswerStream<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
 /// Converts the error of a refused exchange: openraft then treats the other replica as unreachable.
 fn exchange_error(refused: &ExchangeError) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::new(refused))
@@ -87,6 +90,32 @@ impl Peer {
         }
         unreachable_error(status)
     }
+
+    async fn send_appends(&self, mut input: AppendStream) -> Result<AnswerStream<'_>, RPCError<Types>> {
+        // openraft pauses here after an error, so wait for its input before connecting. Otherwise an unreachable
+        // replica would be dialled without a pause.
+        let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty())) };
+        self.check_not_excluded()?;
+        let flow = Arc::new(Flow::default());
+        let (term, introduction) = (first.vote.leader_id.term, Some(self.introducer.build_introduction(None)));
+        let requests = Requests { first: Some(first), introduction, input, route: self.route, flow: Arc::clone(&flow) };
+        let mut client = self.client.clone();
+        // The other side answers the call itself at once, before the first append.
+        let opened = timeout(ANSWER_WITHIN, client.append(requests)).await;
+        let answers = match opened {
+            Ok(Ok(answers)) => answers.into_inner(),
+            Ok(Err(status)) => return Err(self.call_error(&status)),
+            Err(_) => return Err(self.timeout_error(RPCTypes::AppendEntries, ANSWER_WITHIN)),
+        };
+        let state = Some(Answers { answers, flow, peer: self, term, is_first: true });
+        Ok(Box::pin(stream::unfold(state, |state| async move {
+            let mut state = state?;
+            match state.next().await? {
+                Ok(Ok(matching)) => Some((Ok(Ok(matching)), Some(state))),
+                last => Some((last, None)),
+            }
+        })))
+    }
 }
 
 impl RaftNetworkV2<Types> for Peer {
@@ -105,42 +134,14 @@ impl RaftNetworkV2<Types> for Peer {
 
     fn stream_append<'s, S>(
         &'s mut self,
-        mut input: S,
+        input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<AnswerStream<'s>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
-        Box::pin(async move {
-            // openraft pauses here after an error, so wait for its input before connecting. Otherwise an unreachable
-            // replica would be dialled without a pause.
-            let Some(first) = input.next().await else {
-                let none: BoxStream<'s, _> = Box::pin(stream::empty());
-                return Ok(none);
-            };
-            self.check_not_excluded()?;
-            let flow = Arc::new(Flow::default());
-            let (term, introduction) = (first.vote.leader_id.term, Some(self.introducer.build_introduction(None)));
-            let requests =
-                Requests { first: Some(first), introduction, input, route: self.route, flow: Arc::clone(&flow) };
-            let mut client = self.client.clone();
-            // The other side answers the call itself at once, before the first append.
-            let opened = timeout(ANSWER_WITHIN, client.append(requests)).await;
-            let answers = match opened {
-                Ok(Ok(answers)) => answers.into_inner(),
-                Ok(Err(status)) => return Err(self.call_error(&status)),
-                Err(_) => return Err(self.timeout_error(RPCTypes::AppendEntries, ANSWER_WITHIN)),
-            };
-            let state = Some(Answers { answers, flow, peer: self, term, is_first: true });
-            let answers: BoxStream<'s, _> = Box::pin(stream::unfold(state, |state| async move {
-                let mut state = state?;
-                match state.next().await? {
-                    Ok(Ok(matching)) => Some((Ok(Ok(matching)), Some(state))),
-                    last => Some((last, None)),
-                }
-            }));
-            Ok(answers)
-        })
+        // openraft passes several types of streams. With the box, the gRPC call is compiled once.
+        Box::pin(self.send_appends(Box::pin(input)))
     }
 
     async fn vote(
@@ -209,23 +210,23 @@ impl Flow {
 }
 
 /// The appends to send.
-struct Requests<S> {
+struct Requests {
     first: Option<AppendEntriesRequest<Types>>,
     /// Sent with the first append.
     introduction: Option<pb::Introduction>,
-    input: S,
+    input: AppendStream,
     route: Route,
     flow: Arc<Flow>,
 }
 
-impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Stream for Requests<S> {
+impl Stream for Requests {
     type Item = pb::Append;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut std::task::Context<'_>) -> std::task::Poll<Option<pb::Append>> {
         let this = &mut *self;
         let request = match this.first.take() {
             Some(first) => Some(first),
-            None => std::task::ready!(Pin::new(&mut this.input).poll_next(cx)),
+            None => std::task::ready!(this.input.as_mut().poll_next(cx)),
         };
         let introduction = this.introduction.take();
         let written = request.map(|request| messages::write_append(this.route, &request));

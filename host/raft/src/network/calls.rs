@@ -10,20 +10,17 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
 use kernel::base::id::NodeId;
 use store::Replica;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
-use tonic::codegen::http::Uri;
-use tonic::transport::{Channel, Endpoint};
-use tower::service_fn;
+use tonic::transport::Channel;
 use wire::message::Malformed;
 use wire::pb::raft_client::RaftClient;
 use wire::pb::{self, Route};
 use wire::raft::ChangeRequest;
 
-use super::{CHANNELS, CONNECT_WITHIN, KEEP_ALIVE, KEEP_ALIVE_ANSWER, Lane, WINDOW_BYTES, client};
+use super::{CHANNELS, Connecting, Lane, client, endpoint, tonic_connector};
 use crate::dial::Dialer;
 use crate::messages::calls::{self as convert, ChangeResult, LeaderAnswer};
 use crate::offer::{AcceptedOffer, ReplicaOffer};
@@ -76,9 +73,22 @@ struct Inner {
     channels: Mutex<Channels>,
 }
 
-/// The open connections by replica id, key, and whether only the listed address may be used. Each is stored with the
-/// address that was listed when it was opened: if the listed address changes, a new connection is opened.
-type Channels = BTreeMap<(u64, NodeId, bool), (String, Channel)>;
+/// The open connections, each with the address that was listed when it was opened. If the listed address changes, a new
+/// connection is opened.
+type Channels = BTreeMap<ChannelKey, (String, Channel)>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ChannelKey {
+    replica: u64,
+    node: NodeId,
+    only_listed_address: bool,
+}
+
+impl ChannelKey {
+    const fn of(route: Route, to: &Replica) -> Self {
+        Self { replica: route.to, node: to.key, only_listed_address: false }
+    }
+}
 
 impl Calls {
     pub(crate) fn new(dialer: Dialer) -> Self {
@@ -101,7 +111,7 @@ impl Calls {
         let count = commands.len();
         let message = pb::ForwardRequest { route: Some(route), commands };
         let call = |mut client: RaftClient<Channel>| async move { client.forward(message).await };
-        let answer = self.call((route.to, false), to, deadline, call).await?;
+        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
         check_answer(to, convert::read_forward_answer(answer, count))
     }
 
@@ -114,7 +124,7 @@ impl Calls {
     ) -> Result<LeaderAnswer<Option<RaftPlace>>, CallError> {
         let message = pb::ReadIndexRequest { route: Some(route) };
         let call = |mut client: RaftClient<Channel>| async move { client.read_index(message).await };
-        let answer = self.call((route.to, false), to, deadline, call).await?;
+        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
         check_answer(to, convert::read_index_answer(answer))
     }
 
@@ -132,7 +142,7 @@ impl Calls {
                 answer => answer.map(|answer| answer.map(|answer| Some(answer.clock_ms))),
             }
         };
-        self.call((route.to, false), to, deadline, call).await
+        self.call(ChannelKey::of(route, to), to, deadline, call).await
     }
 
     /// Forwards a membership change to the leader.
@@ -145,7 +155,7 @@ impl Calls {
     ) -> Result<LeaderAnswer<ChangeResult>, CallError> {
         let message = convert::write_change(route, change);
         let call = |mut client: RaftClient<Channel>| async move { client.change(message).await };
-        let answer = self.call((route.to, false), to, deadline, call).await?;
+        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
         check_answer(to, convert::read_change_answer(answer))
     }
 
@@ -159,7 +169,7 @@ impl Calls {
     ) -> Result<(), CallError> {
         let message = pb::RemovedRequest { route: Some(route), at, reason };
         let call = |mut client: RaftClient<Channel>| async move { client.removed(message).await };
-        self.call((route.to, false), to, Instant::now() + REMOVED_WITHIN, call).await.map(|_| ())
+        self.call(ChannelKey::of(route, to), to, Instant::now() + REMOVED_WITHIN, call).await.map(|_| ())
     }
 
     /// Offers a replica id to an empty super. The inner `Err` is its reason to decline.
@@ -170,13 +180,14 @@ impl Calls {
     ) -> Result<Result<AcceptedOffer, String>, CallError> {
         let message = convert::write_offer(offer);
         let call = |mut client: RaftClient<Channel>| async move { client.invite(message).await };
-        let answer = self.call((offer.replica, true), to, Instant::now() + OFFER_WITHIN, call).await?;
+        let key = ChannelKey { replica: offer.replica, node: to.key, only_listed_address: true };
+        let answer = self.call(key, to, Instant::now() + OFFER_WITHIN, call).await?;
         check_answer(to, convert::read_offer_answer(answer))
     }
 
     async fn call<T, F>(
         &self,
-        (id, exact): (u64, bool),
+        key: ChannelKey,
         to: &Replica,
         deadline: Instant,
         call: impl FnOnce(RaftClient<Channel>) -> F,
@@ -184,66 +195,56 @@ impl Calls {
     where
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let channel = self.channel((id, exact), to).await?;
-        let address = to.address.clone();
-        // The status of a failed call; `None` if it timed out.
-        let failure = match timeout_at(deadline, call(client(channel))).await {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            // This status comes from the other side's own code, which refuses before it does anything.
-            Ok(Err(status)) if status.source().is_none() => {
-                return Err(CallError::Refused { address, why: status.message().to_owned() });
-            }
-            Ok(Err(status)) => Some(status),
-            Err(_) => None,
-        };
-        self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(&(id, to.key, exact));
-        match failure {
-            Some(status) if was_not_sent(&status) => {
-                Err(CallError::Refused { address, why: "it closed the connection".into() })
-            }
-            Some(status) => Err(CallError::Lost { address, why: status.to_string() }),
-            None => Err(CallError::Lost { address, why: "timed out".into() }),
+        let channel = self.channel(key, to).await?;
+        match timeout_at(deadline, call(client(channel))).await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => Err(self.handle_failure(key, to, Some(status))),
+            Err(_) => Err(self.handle_failure(key, to, None)),
         }
     }
 
-    async fn channel(&self, (id, exact): (u64, bool), to: &Replica) -> Result<Channel, CallError> {
+    /// Drops the connection of a failed call if it is broken. `status` is `None` if the call timed out.
+    fn handle_failure(&self, key: ChannelKey, to: &Replica, status: Option<Status>) -> CallError {
+        let address = to.address.clone();
+        // A status without a source comes from the other side's own code, which refuses before it does anything.
+        if let Some(status) = status.as_ref().filter(|status| status.source().is_none()) {
+            return CallError::Refused { address, why: status.message().to_owned() };
+        }
+        self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
+        match status {
+            Some(status) if was_not_sent(&status) => {
+                CallError::Refused { address, why: "it closed the connection".into() }
+            }
+            Some(status) => CallError::Lost { address, why: status.to_string() },
+            None => CallError::Lost { address, why: "timed out".into() },
+        }
+    }
+
+    async fn channel(&self, key: ChannelKey, to: &Replica) -> Result<Channel, CallError> {
         let known = |channels: &Channels| {
-            channels
-                .get(&(id, to.key, exact))
-                .filter(|(address, _)| address == &to.address)
-                .map(|(_, channel)| channel.clone())
+            channels.get(&key).filter(|(address, _)| address == &to.address).map(|(_, channel)| channel.clone())
         };
         if let Some(channel) = known(&self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner)) {
             return Ok(channel);
         }
         let (dialer, replica) = (self.inner.dialer.clone(), to.clone());
-        let mut connecting = Some(async move {
-            match exact {
+        let mut first: Option<Connecting> = Some(Box::pin(async move {
+            match key.only_listed_address {
                 true => dialer.dial_exact(&replica, Lane::Calls).await,
                 false => dialer.dial(&replica, Lane::Calls).await,
             }
-        });
-        let connector = service_fn(move |_: Uri| {
-            let connecting = connecting.take();
-            async move {
-                let connecting = connecting.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected))?;
-                let connected = timeout(CONNECT_WITHIN, connecting).await;
-                connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map(TokioIo::new)
-            }
-        });
-        let channel = Endpoint::from_static("http://pingward.node")
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE_ANSWER)
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
-            .connect_with_connector(connector)
+        }));
+        let dial_once =
+            move || first.take().unwrap_or_else(|| Box::pin(async { Err(io::ErrorKind::NotConnected.into()) }));
+        let channel = endpoint()
+            .connect_with_connector(tonic_connector(Box::new(dial_once)))
             .await
             .map_err(|source| CallError::NotSent { address: to.address.clone(), source })?;
         let mut channels = self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if channels.len() >= CHANNELS {
             channels.clear();
         }
-        channels.insert((id, to.key, exact), (to.address.clone(), channel.clone()));
+        channels.insert(key, (to.address.clone(), channel.clone()));
         Ok(channel)
     }
 }
