@@ -1,5 +1,6 @@
 //! Entries and commands as bytes. Messages carry them in their stored encoding.
 
+use kernel::base::cbor::Codec as _;
 use kernel::machine::command::Command;
 use openraft::raft::AppendEntriesRequest;
 use store::LogEntry;
@@ -53,34 +54,11 @@ pub(crate) fn check_consecutive(append: &AppendEntriesRequest<Types>) -> Result<
     Ok(())
 }
 
-pub(crate) fn encode_command(from: &Command) -> Result<Vec<u8>, InvalidEntry> {
-    kernel::base::cbor::to_vec(from).map_err(InvalidEntry::new)
-}
-
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command, InvalidEntry> {
-    minicbor::decode(bytes).map_err(InvalidEntry::new)
+    Command::from_cbor(bytes).map_err(InvalidEntry::new)
 }
 
 /// Whether a command is short enough for the log.
 pub(crate) fn fits_log(command: &Command) -> bool {
-    let mut count = ByteCounter { left: COMMAND_BYTES };
-    minicbor::encode(command, &mut count).is_ok()
+    command.to_cbor().len() <= COMMAND_BYTES
 }
-
-/// Counts bytes instead of storing them.
-struct ByteCounter {
-    left: usize,
-}
-
-impl minicbor::encode::Write for ByteCounter {
-    type Error = TooLong;
-
-    fn write_all(&mut self, bytes: &[u8]) -> Result<(), TooLong> {
-        self.left = self.left.checked_sub(bytes.len()).ok_or(TooLong)?;
-        Ok(())
-    }
-}
-
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("too long")]
-struct TooLong;

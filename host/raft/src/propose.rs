@@ -12,6 +12,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use kernel::base::cbor::Codec as _;
 use kernel::base::id::{LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{Rejection, Reply};
@@ -177,15 +178,14 @@ impl Inner {
             let mut bytes = Vec::new();
             let mut sum = 0;
             for command in rest.iter().take(FORWARD_COMMANDS) {
-                let Ok(encoded) = encoding::encode_command(command) else { break };
+                let encoded = command.to_cbor();
                 sum += encoded.len();
                 bytes.push(encoded);
                 if sum > FORWARD_BYTES {
                     break;
                 }
             }
-            // At least 1, so that this loop ends even if a command cannot be encoded.
-            let count = bytes.len().max(1);
+            let count = bytes.len();
             let called = self.calls.forward(core.route(leader), &replica, bytes, deadline).await;
             match called {
                 Ok(LeaderAnswer::Answer(answers)) => attempts.extend(answers.into_iter().map(Attempt::Done)),

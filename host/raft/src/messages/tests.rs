@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use kernel::base::cbor::Codec as _;
 use kernel::base::id::{Digest, NodeId, Term};
 use kernel::machine::command::{Command, StartTerm};
 use kernel::machine::outcome::{Rejection, Reply};
@@ -15,7 +16,6 @@ use wire::raft::{ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES, 
 
 use super::calls::*;
 use super::*;
-use crate::encoding::encode_command;
 use crate::offer::{AcceptedOffer, ReplicaOffer};
 
 const ROUTE: Route = Route { from: 1, to: 2 };
@@ -147,8 +147,8 @@ fn fuzz_raft_messages() {
     });
     fuzz(&[head(vec![5])], |part| read_snapshot_head(part).ok().map(|read| head(read.mark)));
     fuzz(&[piece(vec![6])], |part| read_snapshot_piece(part).ok().map(piece));
-    fuzz(&[pb::ForwardRequest { route, commands: vec![encode_command(&command()).unwrap(); 2] }], |forward| {
-        let commands = read_forward(&forward).ok()?.iter().map(|command| encode_command(command).unwrap()).collect();
+    fuzz(&[pb::ForwardRequest { route, commands: vec![command().to_cbor(); 2] }], |forward| {
+        let commands = read_forward(&forward).ok()?.iter().map(Command::to_cbor).collect();
         Some(pb::ForwardRequest { commands, ..forward })
     });
     fuzz(&[results(), LeaderAnswer::NotLeader(Some(2))].map(write_forward_answer), |answer| {
@@ -181,8 +181,7 @@ fn an_introduction_is_read_within_its_limits() {
 fn values_beyond_their_limits_are_malformed() {
     let entries = |count: usize| append((0..count as u64).map(|index| entry(index, Payload::Blank)).collect());
     assert!(read_append(&entries(APPEND_ENTRIES)).is_ok() && read_append(&entries(APPEND_ENTRIES + 1)).is_err());
-    let commands =
-        |count| pb::ForwardRequest { route: None, commands: vec![encode_command(&command()).unwrap(); count] };
+    let commands = |count| pb::ForwardRequest { route: None, commands: vec![command().to_cbor(); count] };
     assert!(
         read_forward(&commands(FORWARD_COMMANDS)).is_ok() && read_forward(&commands(FORWARD_COMMANDS + 1)).is_err()
     );

@@ -127,7 +127,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         engine: String::new(),
         state_index: LogIndex(1),
     };
-    kernel::base::cbor::to_vec(Command::Settle(Box::new(settle))).unwrap().len()
+    kernel::base::cbor::Codec::to_cbor(&Command::Settle(Box::new(settle))).len()
 }
 
 const LONGEST: Answers = Answers {

@@ -1,5 +1,6 @@
 //! The leader records which super has proposed a command or a change of the group.
 
+use kernel::base::cbor::Codec as _;
 use kernel::base::id::{Digest, NodeId};
 use kernel::machine::command::{AuthMethod, Author, Command, Operate, Operation, RaiseLevel};
 use kernel::machine::features::FeatureLevel;
@@ -48,8 +49,7 @@ async fn no_super_can_name_another_as_the_origin_of_a_command() {
 
     // A dishonest super sends its batch as it is.
     let (core, to) = (other.inner.core().unwrap(), leader.replica().unwrap());
-    let batch =
-        ["b", "c"].map(|name| crate::encoding::encode_command(&add_operator(name, OperatorRole::Auditor)).unwrap());
+    let batch = ["b", "c"].map(|name| add_operator(name, OperatorRole::Auditor).to_cbor());
     let (replica, deadline) = (core.replica(to).unwrap(), Instant::now() + Duration::from_secs(10));
     other.inner.calls.forward(core.route(to), &replica, batch.into(), deadline).await.unwrap();
     for _ in 0..2 {
