@@ -142,7 +142,6 @@ keys! {
         health: HealthConfig,
         /// Set if `rest` serves TLS. The files are not read here.
         tls: Option<TlsFiles>,
-        statement_limits: store::StatementLimits,
         records: RecordsConfig,
         notify: NotifyConfig,
         /// Missing component files. A running cluster has its policies in the log and does not need the files. Without
@@ -287,10 +286,10 @@ keys! {
 
     "history.max_bytes" = 1_073_741_824, SUPER, HISTORY_BYTES: u64 = number(1 << 20, 1 << 50), field history_max_bytes,
         "disk space for settled rounds, bytes; the oldest are deleted first";
-    "history.statements_days" = 731, SUPER, STATEMENT_DAYS: u64 = number(0, 36_500), in statement_limits.days,
+    "history.statements_days" = 731, SUPER, STATEMENT_DAYS: u64 = number(0, 36_500), field statement_days,
         "days for which the entries of accounts are stored, even if their rounds are deleted; the rewards of such \
          rounds become one entry per day";
     "history.statements_max_bytes" = 1_073_741_824, SUPER,
-        STATEMENT_BYTES: u64 = number(1 << 20, 1 << 50), in statement_limits.max_bytes,
+        STATEMENT_BYTES: u64 = number(1 << 20, 1 << 50), field statement_bytes,
         "disk space for entries of accounts whose rounds are deleted, bytes; the oldest are deleted first";
 }

@@ -16,7 +16,7 @@ use kernel::machine::features::FeatureLevel;
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::{KeyError, NodeKey};
 use net::{files, keys};
-use store::{Backup, Disk, Store, StoreError};
+use store::{Backup, Disk, StatementLimits, Store, StoreError};
 
 /// A cluster that was created from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -196,7 +196,8 @@ pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, Re
     let draft = temporary_path(&state);
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
-    let store = store.with_statement_limits(config.statement_limits);
+    let store =
+        store.with_statement_limits(StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
     let last_applied = store.restore_backup(&backup).map_err(failed)?;
     let mut cluster = store.load().map_err(failed)?;
     let index = LogIndex(last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0) + 1);

@@ -89,7 +89,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/probe", &["kernel"]),
     ("host/profile", &[]),
     ("host/raft", &["kernel", "wire", "store"]),
-    ("host/config", &["kernel", "store"]),
+    ("host/config", &["kernel"]),
     ("host/api", &["kernel", "wire", "store", "config"]),
     ("host/net", &["kernel", "wire", "store", "config", "api"]),
     ("host/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),

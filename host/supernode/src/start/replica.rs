@@ -77,7 +77,8 @@ impl Replica {
 }
 
 async fn open_store(disks: Disks, config: &Config) -> anyhow::Result<Arc<Store>> {
-    let limits = (config.history_max_bytes, config.statement_limits);
+    let limits =
+        (config.history_max_bytes, StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
     let opened = tokio::task::spawn_blocking(move || open_and_shrink(&disks, limits)).await?;
     Ok(Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?))
 }
