@@ -33,7 +33,8 @@ use crate::{
     Storage, TlsFiles, WebhookUrl,
 };
 
-/// The default of `listen.max_followers`. It equals that of `guardrails.members`, so one super can serve a whole cluster.
+/// The default of `listen.max_followers`. It equals that of `guardrails.members`, so one super can serve a whole
+/// cluster.
 pub const DEFAULT_MAX_FOLLOWERS: u64 = 20_000;
 
 const ALL: &[Role] = &Role::ALL;

@@ -37,8 +37,8 @@ pub struct PolicySource {
     pub config: String,
 }
 
-/// Which sealed records a node stores, and whose unsigned records it accepts. The keys of the section `records` describe
-/// the fields and have their defaults; `Default` gives only zeros.
+/// Which sealed records a node stores, and whose unsigned records it accepts. The keys of the section `records`
+/// describe the fields and have their defaults; `Default` gives only zeros.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecordsConfig {
     pub keep: bool,

@@ -317,7 +317,7 @@ impl Core {
 }
 
 impl Inner {
-    /// Returns this replica's core if `id` is its own. The first message for a replica that accepted an offer starts it.
+    /// Returns this replica's core if `id` is its own. After an offer, the first message starts the replica.
     pub(crate) async fn core_for(self: &Arc<Self>, caller: Caller, id: u64) -> Result<&Core, Status> {
         if self.stopping.is_cancelled() {
             return Err(Status::unavailable("this replica is stopping"));

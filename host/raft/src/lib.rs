@@ -1,9 +1,9 @@
 //! Replicates the cluster's state among the supers with Raft, over openraft.
 //!
-//! Each super has one *replica*: a log of commands, and the state that results from applying them in order. The replicas
-//! elect a leader, which appends commands to its log and sends them to the others. An entry is *committed* when a
-//! majority has it on disk. Every replica applies the committed entries with the kernel's `State::apply`, so all reach
-//! the same state. A single super is a group of one, and runs the same code.
+//! Each super has one *replica*: a log of commands, and the state that results from applying them in order. The
+//! replicas elect a leader, which appends commands to its log and sends them to the others. An entry is *committed*
+//! when a majority has it on disk. Every replica applies the committed entries with the kernel's `State::apply`, so all
+//! reach the same state. A single super is a group of one, and runs the same code.
 //!
 //! # The path of a command
 //!

@@ -1,5 +1,5 @@
-//! Converts the protobuf messages between replicas to the types of openraft and of this crate, and back. This module has
-//! the messages of Raft itself, and [`calls`] has the others.
+//! Converts the protobuf messages between replicas to the types of openraft and of this crate, and back. This module
+//! has the messages of Raft itself, and [`calls`] has the others.
 //!
 //! Invariant: for any received bytes, a conversion returns a value within the limits of [`wire::raft`], or an error.
 
