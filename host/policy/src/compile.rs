@@ -83,8 +83,9 @@ pub struct CompileLimits {
 impl Default for CompileLimits {
     fn default() -> Self {
         // The largest legitimate policy that was tested, JavaScript with its interpreter (1.7 MB), takes 5 s and 256
-        // MiB.
-        Self { memory_bytes: 1 << 30, cpu_s: 20, wall: Duration::from_secs(COMPILE_S), threads: 1 }
+        // MiB. A compiler that is not optimised needs many times as long.
+        let cpu_s = if cfg!(debug_assertions) { 200 } else { 20 };
+        Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1 }
     }
 }
 
@@ -376,7 +377,7 @@ mod tests {
 
     #[test]
     fn every_compile_error_has_a_message_and_a_hint() {
-        let limits = CompileLimits::default();
+        let limits = CompileLimits { cpu_s: 20, ..CompileLimits::default() };
         let ended = |raw: i32, stderr_text: &str| {
             crash_error(Ok(Some(ExitStatus::from_raw(raw))), stderr_text, "it sent no answer", &limits)
         };

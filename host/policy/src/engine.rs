@@ -17,7 +17,7 @@ use kernel::base::id::Digest;
 use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
-use wasmtime::{InstanceAllocationStrategy, PoolingAllocationConfig, WasmFeatures};
+use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, RegallocAlgorithm, WasmFeatures};
 
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
@@ -188,6 +188,13 @@ impl Engine {
     }
 
     fn compile_in_process(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+        #[cfg(debug_assertions)]
+        return crate::test_cache::get_or_compile(bytes, &self.inner.fingerprint, || self.compile_in_thread(bytes));
+        #[cfg(not(debug_assertions))]
+        self.compile_in_thread(bytes)
+    }
+
+    fn compile_in_thread(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
         let compile = || self.wasmtime().precompile_component(bytes);
         thread::scope(|scope| {
             let compiler = thread::Builder::new().name("policy-compiler".into()).stack_size(child::STACK_BYTES);
@@ -264,6 +271,10 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
     config.max_wasm_stack(STACK_BYTES);
     config.wasm_backtrace_max_frames(NonZeroUsize::new(16));
     config.parallel_compilation(parallel);
+    // The compiler itself is not optimised in such a build, so it does as little as possible.
+    if cfg!(debug_assertions) {
+        config.cranelift_opt_level(OptLevel::None).cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass);
+    }
     // The messages of traps name functions, so the map from machine code to instructions is not needed.
     config.generate_address_map(false);
     // The engine walks a guest's stack by frame pointers. Only debuggers would read these tables.

@@ -29,6 +29,8 @@ mod compile;
 mod engine;
 mod prepared;
 mod sandbox;
+#[cfg(debug_assertions)]
+mod test_cache;
 
 mod contract;
 mod convert;
