@@ -1,9 +1,11 @@
 //! Requests that change something. Each has an idempotency key, so the client can repeat a request whose answer was
 //! lost: the change is made once.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use api::header::random_nonce;
+use api::view::Status;
 use http::Method;
 use serde::Deserialize;
 use serde_json::Value;
@@ -11,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{ApiClient, RequestBody};
 use crate::failure::Failure;
+use crate::text::note;
 
 /// How often a request is repeated if no answer arrives.
 const REPETITIONS: u32 = 3;
@@ -31,9 +34,33 @@ pub fn is_outcome_unknown(failure: &Failure) -> bool {
 }
 
 impl ApiClient {
+    /// Sends a change. A new cluster reaches its feature level only in its first round, so a change that needs the level
+    /// waits until then.
+    pub(super) async fn change(
+        &self,
+        method: Method,
+        route: &str,
+        body: RequestBody,
+        time_limit: Duration,
+    ) -> Result<Value, Failure> {
+        let (mut may_be_new, notice) = (true, Once::new());
+        loop {
+            match self.change_once(method.clone(), route, body.clone(), time_limit).await {
+                Err(failure) if may_be_new && failure.has_code("unsupported") => {}
+                answer => return answer,
+            }
+            // The first round may have ended since the refusal, so one more attempt follows in any case.
+            may_be_new = self.read::<Status>("/v1/status").await.is_ok_and(|status| status.round < Some(2));
+            if may_be_new {
+                notice.call_once(|| note("waiting for the end of the cluster's first round"));
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
     /// Sends a change with a new idempotency key, and repeats it if its answer was lost. `time_limit` applies to the
     /// first request, and then to all repetitions together.
-    pub(super) async fn change(
+    async fn change_once(
         &self,
         method: Method,
         route: &str,

@@ -14,7 +14,6 @@ use commands::text::note;
 use kernel::base::limits::APPROVERS;
 use kernel::policies::approval::Approver;
 
-use super::change::when_supported;
 use super::operators::holder_name;
 
 const ROUTE: &str = "/v1/approvers";
@@ -124,7 +123,7 @@ impl Signatures {
             note("more approvers sign it with `pingward sign FILE --key KEY`; only an admin can submit it");
             return Ok(());
         }
-        let answer = when_supported(&api, async || request.submit(&api, Some(reason.clone())).await).await;
+        let answer = request.submit(&api, Some(reason)).await;
         connection.output.show(&answer.map_err(with_signature_hint)?, approvers_text)
     }
 }

@@ -17,7 +17,7 @@ use commands::text::{Columns, field, time};
 use http::Method;
 use kernel::base::id::NodeId;
 
-use super::change::{confirm, when_supported};
+use super::change::confirm;
 
 /// Show the nodes; change, admit, expel or remove one
 #[derive(Debug, Args)]
@@ -72,7 +72,7 @@ impl Admit {
         let (api, route) = (connection.operator_api()?, format!("/v1/keys/{key}/admit"));
         let TermsOptions { class, owner, endpoint, server_name } = terms;
         let body = AdmitBody { class, owner, endpoint, server_name, reason };
-        let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
+        let answer = api.send(Method::POST, &route, &body).await?;
         connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is admitted or a member already\n"),
             _ => format!("admitted {key}; it joins when it next connects\n"),
@@ -111,7 +111,7 @@ impl Expel {
             confirm(&format!("Expel {key}?"))?;
         }
         let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
-        let answer = when_supported(&api, async || api.send(Method::POST, &route, &body).await).await?;
+        let answer = api.send(Method::POST, &route, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
             0 => format!("nothing changed: {key} is expelled already\n"),
             _ => format!("expelled {key}; only an admin can admit it again\n"),

@@ -17,8 +17,6 @@ use kernel::operator::names::OperatorRole;
 use rest::access::generate_token;
 use serde::de::IgnoredAny;
 
-use super::change::when_supported;
-
 const OPERATORS: &str = "/v1/operators";
 
 /// Give people and programs tokens with a name and a role
@@ -81,7 +79,7 @@ impl Add {
         let token = generate_token().map_err(|error| Failure::plain(error.to_string()))?;
         let digest = Digest::of(token.as_bytes()).to_string();
         let body = AddOperator { name, role: role.into(), digest, valid_ms: valid, reason };
-        let mut answer = when_supported(&api, async || api.send(Method::POST, OPERATORS, &body).await).await?;
+        let mut answer = api.send(Method::POST, OPERATORS, &body).await?;
         note(&added_text(&decode(&answer)?));
         if let Some(fields) = answer.as_object_mut() {
             fields.insert("token".into(), token.as_str().into());

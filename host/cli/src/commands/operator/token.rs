@@ -24,7 +24,6 @@ use net::joining::token::{JoinToken, new_secret};
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::change::when_supported;
 use super::keys::terms_list;
 
 const DEFAULT_VALID_MS: u64 = 24 * 3_600_000;
@@ -134,7 +133,7 @@ impl Create {
             let (digest, valid_ms) = (Digest::of(&token.secret).to_string(), valid_for.unwrap_or(DEFAULT_VALID_MS));
             let body =
                 IssuePermit { digest, role: permit_role, valid_ms, uses, class, owner, endpoint, server_name, reason };
-            when_supported(&api, async || api.send(Method::POST, "/v1/permits", &body).await).await?;
+            api.send(Method::POST, "/v1/permits", &body).await?;
             let issued = permit.insert(find_permit(&api, &body.digest).await?);
             note(&issued_text(issued));
             token.expires_ms = Some(issued.expires_ms);

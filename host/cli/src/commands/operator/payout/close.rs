@@ -9,7 +9,7 @@ use commands::options::values::reason;
 use commands::text::{Columns, field, pluralize, sentence, time};
 use http::Method;
 
-use super::super::change::{confirm, when_supported};
+use super::super::change::confirm;
 use super::{ROUTE, payout_name, points_to_nodes, rows_text};
 
 /// The rows that a preview shows, so that it fits a terminal together with the question.
@@ -48,7 +48,7 @@ impl Close {
         let (api, output) = (self.connection.operator_api()?, self.connection.output);
         let (name, reason) = (self.name.clone(), self.reason.clone().unwrap_or_default());
         let body = ClosePayoutBody { name, minimum: self.minimum, dry_run: true, reason };
-        let mut answer = when_supported(&api, async || api.send(Method::POST, ROUTE, &body).await).await?;
+        let mut answer = api.send(Method::POST, ROUTE, &body).await?;
         if let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) {
             output.explain(&format!("{}\n", preview_text(&preview)))?;
             if !self.yes {
