@@ -251,6 +251,13 @@ pub struct Advice {
     pub round: Option<u64>,
 }
 
+impl Advice {
+    /// The sentence of a [`Paragraph`] that names the command.
+    pub fn command_sentence(&self) -> Option<String> {
+        self.command.as_ref().map(|command| format!("Run `{command}`."))
+    }
+}
+
 /// Sentences about one subject, in parts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Section {

@@ -5,8 +5,8 @@
 //! | address | `--api` | `--config`, then `PINGWARD_API` | `http://127.0.0.1:8080` |
 //! | rights | `--token-file` | `PINGWARD_TOKEN` | the admin socket or `admin.token` of `--config` |
 //!
-//! `./node.toml` stands in for `--config` only where a command cannot do without it. Otherwise the current folder would
-//! decide which cluster a script reads.
+//! `./node.toml` stands in for `--config` only where a command cannot do without it, or is about one's own node.
+//! Otherwise the current folder would decide which cluster a script reads.
 
 mod choice;
 #[cfg(test)]
@@ -118,6 +118,12 @@ impl ConnectionOptions {
         Self { implied_config: Some(PathBuf::from(DEFAULT_CONFIG)).filter(|file| file.exists()), ..self.clone() }
     }
 
+    /// [`Self::with_default_config`] if no address is given, for commands about "this node" that also work without one.
+    pub fn or_own_folder(&self) -> Self {
+        let has_address = !self.api.is_empty() || Environment::of_process().api.is_some();
+        if has_address { self.clone() } else { self.with_default_config() }
+    }
+
     /// The file of `--config`, or that of [`Self::with_default_config`].
     pub fn config_file(&self) -> Option<&Path> {
         self.config.as_deref().or(self.implied_config.as_deref())
@@ -130,9 +136,7 @@ impl ConnectionOptions {
 
     /// The config that selects the node itself: `--config`, or `./node.toml` if no address is given.
     pub(crate) fn selected_config(&self) -> Result<Option<Config>, Failure> {
-        let has_address = !self.api.is_empty() || Environment::of_process().api.is_some();
-        let options = if has_address { self.clone() } else { self.with_default_config() };
-        options.config_file().map(load).transpose()
+        self.or_own_folder().config_file().map(load).transpose()
     }
 
     /// The key file of the follower that the config describes. A super's config only says whom to ask.

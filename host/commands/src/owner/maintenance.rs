@@ -72,7 +72,7 @@ impl Maintenance {
         block_on(self.execute())
     }
 
-    async fn execute(self) -> Result<(), Failure> {
+    async fn execute(mut self) -> Result<(), Failure> {
         let node = if self.change.is_some() { None } else { self.source.named_or_own(self.node)? };
         match (self.change, node) {
             (Some(Change::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner }), _) => {

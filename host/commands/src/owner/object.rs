@@ -17,7 +17,7 @@ use crate::{block_on, renaming};
 #[command(after_help = "Example:
   pingward object --config node.toml --reason \"my node was online; the route to super-2 was down\"")]
 pub struct Object {
-    /// Why the decision is wrong, at most 1,000 bytes; anybody can read this
+    /// Why the decision is wrong, at most 1,000 characters; anybody can read this
     #[arg(long, value_name = "TEXT", value_parser = public_text)]
     reason: String,
     #[command(flatten)]

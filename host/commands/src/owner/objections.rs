@@ -53,7 +53,7 @@ enum Decision {
 struct Answer {
     /// The node's key, at least 8 digits of it, or its name
     node: String,
-    /// The answer for the owner, at most 1,000 bytes; anybody can read this
+    /// The answer for the owner, at most 1,000 characters; anybody can read this
     #[arg(long, value_name = "TEXT", value_parser = public_text)]
     reason: String,
     /// The objection's number, if the node has several open ones; the default is the oldest
@@ -68,9 +68,9 @@ impl Objections {
         block_on(self.execute())
     }
 
-    async fn execute(self) -> Result<(), Failure> {
-        let is_list = self.decision.is_some() || self.open;
-        let node = if is_list { None } else { self.source.named_or_own(self.node)? };
+    async fn execute(mut self) -> Result<(), Failure> {
+        let node = if self.decision.is_some() { None } else { self.source.named_or_own(self.node)? };
+        let node = node.filter(|_| !self.open);
         match (self.decision, node) {
             (Some(Decision::Accept(answer)), _) => answer.send(true).await,
             (Some(Decision::Reject(answer)), _) => answer.send(false).await,

@@ -1,6 +1,6 @@
 //! `pingward explain`: why a node has its standing and points.
 
-use api::view::explanation::{Explanation, Paragraph};
+use api::view::explanation::{Advice, Explanation, Paragraph};
 use clap::Args;
 use futures_util::future::BoxFuture;
 use kernel::base::plain;
@@ -71,11 +71,12 @@ impl Question {
 
 /// The commands in the advice get `options`, because the super cannot know where the owner has the config.
 fn text(explanation: &Explanation, options: &str) -> String {
+    let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
             let line = format!("  {}", renaming::hint(&plain::line(text)));
             // A command must stay on one line, so that it can be copied.
-            if text.starts_with("Run `") { line.replace(DEFAULT_OPTIONS, options) + "\n" } else { sentence(&line, 4) }
+            if commands.contains(text) { line.replace(DEFAULT_OPTIONS, options) + "\n" } else { sentence(&line, 4) }
         };
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))

@@ -36,7 +36,7 @@ impl Status {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let api = self.source.node_api()?;
+        let api = self.source.or_own_folder().node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
         output.show(&status, status_text)?;

@@ -56,14 +56,14 @@ enum ForecastCommand {
 }
 
 impl Forecast {
-    pub async fn run(self) -> Result<(), Failure> {
+    pub async fn run(mut self) -> Result<(), Failure> {
         if let Some(ForecastCommand::Learn(connection)) = self.command {
             return connection.output.show(&connection.operator_api()?.get("/v1/forecast/fit").await?, fit_text);
         }
-        let api = self.source.api()?;
         let is_ranking = self.hours.is_some() || self.limit.is_some();
         let (hours, limit) = (self.hours.as_deref().unwrap_or("6"), self.limit.unwrap_or(20));
         let node = if is_ranking { None } else { self.source.named_or_own(self.node.clone())? };
+        let api = self.source.api()?;
         if let Some(node) = &node {
             let node = resolve::node(&api, node).await?;
             return self.source.show_from(&api, &format!("/v1/nodes/{node}/forecast"), owner_text).await;
