@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use kernel::base::id::{Digest, LogIndex, RoundId};
+use kernel::machine::outcome::PolicyEventKind;
 use kernel::policies::decide::Slot;
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};
 
@@ -77,9 +78,9 @@ impl PolicyChange {
         match (self.kind, &self.policy) {
             (PolicyChangeKind::Scheduled(None, _), _) => ScheduledKind::Scheduled.name(),
             (PolicyChangeKind::Scheduled(Some(kind), _), _) => kind.name(),
-            (PolicyChangeKind::Cancelled, _) => "cancelled",
-            (PolicyChangeKind::Active, Some(_)) => "active",
-            (PolicyChangeKind::Active, None) => "neutral",
+            (PolicyChangeKind::Cancelled, _) => PolicyEventKind::Cancelled.name(),
+            (PolicyChangeKind::Active, Some(_)) => PolicyEventKind::Active.name(),
+            (PolicyChangeKind::Active, None) => PolicyEventKind::Neutral.name(),
         }
     }
 

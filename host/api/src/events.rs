@@ -24,6 +24,7 @@ use tokio::sync::watch;
 use wire::message::FollowerStatus;
 
 use crate::announced_policies::PolicyChange;
+use crate::kinds::RecordEventKind;
 use crate::view;
 
 mod data;
@@ -38,83 +39,42 @@ pub use subscription::{Gap, Start, Subscription, Update};
 /// Events that are stored for slow readers and for readers that reconnect: some minutes of a busy cluster.
 pub const STORED_EVENTS: usize = 4_096;
 
-/// The subject of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventKind {
-    /// A round was settled. On a follower, the event contains the follower's own standing.
-    Round,
-    /// A member's standing changed.
-    Standing,
-    /// A member was banned. This event follows the `standing` event of the same change.
-    Ban,
-    /// A member that is missing will be suspended or banned if it stays away.
-    Warning,
-    /// A claim was paid or penalised.
-    Claim,
-    /// A payout was closed.
-    Payout,
-    /// A batch of records was sealed or is stuck, or the set of validators changed.
-    Record,
-    /// A policy was staged, scheduled, activated or restored automatically, or it failed. On a follower: the policy
-    /// changes that its supers sent, including cancelled ones.
-    Policy,
-    /// The decisions of a shadow policy differed in a round.
-    Shadow,
-    /// The leader changed.
-    Leader,
-    /// Settings changed.
-    Settings,
-    /// An operator or the cluster itself changed something else.
-    Change,
-    /// An owner declared or ended maintenance, retired a node, changed one of its keys or its payout address, or
-    /// objected to a ban, or an operator answered.
-    Owner,
-    /// Several rounds in a row were suspect: an operator should check whether the missing nodes are really gone.
-    Suspect,
-    /// The clock of this super is off. Only the leader publishes this event.
-    Clock,
-}
-
-impl EventKind {
-    /// All kinds.
-    pub const ALL: [Self; 15] = [
-        Self::Round,
-        Self::Standing,
-        Self::Ban,
-        Self::Warning,
-        Self::Claim,
-        Self::Payout,
-        Self::Record,
-        Self::Policy,
-        Self::Shadow,
-        Self::Leader,
-        Self::Settings,
-        Self::Change,
-        Self::Owner,
-        Self::Suspect,
-        Self::Clock,
-    ];
-
-    /// The event's name in the stream.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Round => "round",
-            Self::Standing => "standing",
-            Self::Ban => "ban",
-            Self::Warning => "warning",
-            Self::Claim => "claim",
-            Self::Payout => "payout",
-            Self::Record => "record",
-            Self::Policy => "policy",
-            Self::Shadow => "shadow",
-            Self::Leader => "leader",
-            Self::Settings => "settings",
-            Self::Change => "change",
-            Self::Owner => "owner",
-            Self::Suspect => "suspect",
-            Self::Clock => "clock",
-        }
+kernel::named_enum! {
+    /// The subject of an event.
+    #[derive(PartialOrd, Ord)]
+    pub enum EventKind {
+        /// A round was settled. On a follower, the event contains the follower's own standing.
+        Round = "round",
+        /// A member's standing changed.
+        Standing = "standing",
+        /// A member was banned. This event follows the `standing` event of the same change.
+        Ban = "ban",
+        /// A member that is missing will be suspended or banned if it stays away.
+        Warning = "warning",
+        /// A claim was paid or penalised.
+        Claim = "claim",
+        /// A payout was closed.
+        Payout = "payout",
+        /// A batch of records was sealed or is stuck, or the set of validators changed.
+        Record = "record",
+        /// A policy was staged, scheduled, activated or restored automatically, or it failed. On a follower: the policy
+        /// changes that its supers sent, including cancelled ones.
+        Policy = "policy",
+        /// The decisions of a shadow policy differed in a round.
+        Shadow = "shadow",
+        /// The leader changed.
+        Leader = "leader",
+        /// Settings changed.
+        Settings = "settings",
+        /// An operator or the cluster itself changed something else.
+        Change = "change",
+        /// An owner declared or ended maintenance, retired a node, changed one of its keys or its payout address, or
+        /// objected to a ban, or an operator answered.
+        Owner = "owner",
+        /// Several rounds in a row were suspect: an operator should check whether the missing nodes are really gone.
+        Suspect = "suspect",
+        /// The clock of this super is off. Only the leader publishes this event.
+        Clock = "clock",
     }
 }
 
@@ -292,7 +252,7 @@ impl Events {
                 let set = state.validators.set.len();
                 let data = RecordEvent {
                     time_ms: now_ms,
-                    what: "validators".into(),
+                    what: RecordEventKind::Validators.name().into(),
                     version: Some(*version),
                     validators: Some(set as u64),
                     quorum: Some(state.quorum() as u64),
@@ -323,7 +283,7 @@ impl Events {
     ) {
         let data = RecordEvent {
             time_ms: now_ms,
-            what: "sealed".into(),
+            what: RecordEventKind::Sealed.name().into(),
             batch: Some(batch),
             first_sequence: Some(first),
             count: Some(count),
@@ -341,7 +301,7 @@ impl Events {
             now_ms,
             RecordEvent {
                 time_ms: now_ms,
-                what: "stuck".into(),
+                what: RecordEventKind::Stuck.name().into(),
                 batch: Some(batch),
                 detail: Some(detail.into()),
                 ..RecordEvent::default()

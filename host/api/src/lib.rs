@@ -30,6 +30,7 @@ pub mod directory;
 pub mod envelope;
 pub mod events;
 pub mod header;
+pub mod kinds;
 pub mod notify;
 pub mod payload;
 pub mod period;

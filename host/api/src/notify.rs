@@ -127,11 +127,6 @@ impl Subject<'_> {
     }
 }
 
-/// Reads the name of a standing, as the API writes it.
-pub fn parse_standing(name: &str) -> Option<Standing> {
-    Standing::ALL.into_iter().find(|standing| standing.name() == name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use api::problem::Code;
 use kernel::base::plain;
 use serde_json::{Map, Value, json};
 
@@ -93,8 +94,19 @@ impl Failure {
     }
 
     /// Whether the API's error code is this one.
-    pub fn has_code(&self, code: &str) -> bool {
-        self.code.as_deref() == Some(code)
+    pub fn has_code(&self, code: Code) -> bool {
+        self.known_code() == Some(code)
+    }
+
+    /// The API's error code, if this release knows it.
+    pub fn known_code(&self) -> Option<Code> {
+        Code::parse(self.code.as_deref()?)
+    }
+
+    /// Gives a failure that this program has found itself the code with which the API would report it.
+    #[must_use]
+    pub fn with_code(self, code: Code) -> Self {
+        Self { code: Some(code.row().code.into()), ..self }
     }
 
     /// The failure with the field names of the API's problems. `where` is the route or the file.

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 pub use answers::{approval_text, approvers_text};
 use api::payload::{Payload, PayloadKind};
+use api::problem::Code;
 use clap::Args;
 use futures_util::future::BoxFuture;
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
@@ -192,7 +193,7 @@ pub(crate) async fn sign_and_submit<P: Payload>(
     payload: impl Fn(u64) -> P,
 ) -> Result<Value, Failure> {
     let answer = Request::new(&payload(signing.expires_ms()), signers)?.submit(api, None).await;
-    let too_early = answer.as_ref().err().filter(|failure| failure.has_code("expires_too_early"));
+    let too_early = answer.as_ref().err().filter(|failure| failure.has_code(Code::ExpiresTooEarly));
     match too_early.and_then(|failure| failure.fact("earliest_ms")?.as_u64()) {
         Some(earliest_ms) => Request::new(&payload(earliest_ms), signers)?.submit(api, None).await,
         None => answer,

@@ -7,6 +7,7 @@ pub mod envelope;
 pub mod hasher;
 pub mod id;
 pub mod limits;
+mod named_enum;
 pub mod plain;
 pub mod random;
 pub mod shared;

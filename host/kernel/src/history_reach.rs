@@ -128,26 +128,15 @@ fn most_members_expect_payouts(state: &State) -> bool {
     2 * sample.filter(|member| member.payout_address().is_some()).count() > state.members.len().min(SAMPLED_MEMBERS)
 }
 
-/// What history is needed for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// To audit and explain all rounds of a payout period.
-    Payout,
-    /// To rebuild the latest statement.
-    Statement,
-    /// To audit at least the latest round.
-    Audit,
-}
-
-impl Purpose {
-    /// The name in the API and in metrics.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Payout => "payout",
-            Self::Statement => "statement",
-            Self::Audit => "audit",
-        }
+crate::named_enum! {
+    /// What history is needed for.
+    pub enum Purpose {
+        /// To audit and explain all rounds of a payout period.
+        Payout = "payout",
+        /// To rebuild the latest statement.
+        Statement = "statement",
+        /// To audit at least the latest round.
+        Audit = "audit",
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::App;
 use api::events::{EventId, EventKind, Gap, LaggedEvent, Start, Subscription, Update};
+use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
 use api::view::to_json;
 use axum::extract::State;
@@ -89,7 +90,7 @@ fn parse_kinds(text: Option<&str>) -> Result<Vec<EventKind>, Problem> {
     let parse_kind = |name: &str| {
         let names = EventKind::ALL.map(EventKind::name).join(", ");
         let unknown = || Problem::new(Code::BadQuery, format!("kinds: `{name}` is not one of {names}"));
-        EventKind::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(unknown)
+        EventKind::parse(name).ok_or_else(unknown)
     };
     text.split(',').map(str::trim).map(parse_kind).collect()
 }
@@ -150,7 +151,7 @@ impl EventWriter {
         self.metrics.events_lagged.inc();
         let hint = "events were missed: reload the data that you show";
         let data = to_json(&LaggedEvent { missed: gap.missed, hint: hint.into() });
-        line.event("lagged").data(data.to_string())
+        line.event(LAGGED).data(data.to_string())
     }
 
     async fn send(&self, line: Line) -> Result<(), Disconnected> {

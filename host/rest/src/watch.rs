@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use api::events::RecordsLaggedEvent;
+use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
 use api::view::{RecordView, to_json};
 use axum::Extension;
@@ -139,13 +140,13 @@ impl StreamItem for event_stream::Item {
 
     fn beyond_end(end: RecordPosition) -> Option<Self> {
         let data = to_json(&RecordsLaggedEvent { ends_at: Some(end.to_string()), hint: None });
-        Some(Ok(Line::default().event("lagged").data(data.to_string())))
+        Some(Ok(Line::default().event(LAGGED).data(data.to_string())))
     }
 
     fn gap() -> Option<Self> {
         let hint = "this node no longer stores some of the records after your position; other nodes may have them";
         let data = to_json(&RecordsLaggedEvent { ends_at: None, hint: Some(hint.into()) });
-        Some(Ok(Line::default().event("lagged").data(data.to_string())))
+        Some(Ok(Line::default().event(LAGGED).data(data.to_string())))
     }
 }
 

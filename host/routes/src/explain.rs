@@ -29,7 +29,6 @@ use kernel::checks::CheckMode;
 use kernel::machine::outcome::Move;
 use kernel::machine::state::State;
 use kernel::members::admission::AdmissionError;
-use kernel::members::owner::objection::Objection;
 use kernel::members::{Member, QueueState};
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
@@ -315,7 +314,7 @@ fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &
         in_pool: None,
         checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
-        objection: member.objection().map(Objection::status).map(Into::into),
+        objection: member.objection().map(|objection| objection.status().name().into()),
         may_object,
         may_object_ms: pause_end_ms
             .filter(|ms| !may_object && *ms > state.meta.stamp_ms && member.retirement().is_none()),

@@ -1,27 +1,18 @@
 //! Describes a damaged file, and what its operator must do.
 
-/// What a file contains. The remedy for damage depends on it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileKind {
-    /// A super's state and history.
-    State,
-    /// A super's log.
-    Log,
-    /// The records of a follower or validator: their index, and its segments.
-    Records,
+kernel::named_enum! {
+    /// What a file contains. The remedy for damage depends on it.
+    pub enum FileKind {
+        /// A super's state and history.
+        State = "super.redb",
+        /// A super's log.
+        Log = "raft.redb",
+        /// The records of a follower or validator: their index, and its segments.
+        Records = "records.redb",
+    }
 }
 
 impl FileKind {
-    /// The name of the file in a data folder.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::State => "super.redb",
-            Self::Log => "raft.redb",
-            Self::Records => "records.redb",
-        }
-    }
-
     /// What to do if the file is damaged or lost. A copy of an old file must never replace the log or the state: the
     /// replica would forget what it has acknowledged.
     #[must_use]

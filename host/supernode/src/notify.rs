@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
-use api::notify::{Kind, Notification, Sink, Subject, parse_standing};
+use api::kinds::OwnerEventKind;
+use api::notify::{Kind, Notification, Sink, Subject};
 use api::view::{Alert, AlertCode, MoveView, OwnerEvent};
 use config::text::format_utc;
 use kernel::base::id::NodeId;
+use kernel::base::standing::Standing;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use net::tasks::Tasks;
@@ -120,7 +122,7 @@ fn about_member(event: &Event) -> Option<Notification> {
     if event.kind == EventKind::Standing {
         let moved: MoveView = data(event)?;
         let subject = subject(&moved.node, moved.name.as_deref(), event.time_ms)?;
-        Some(subject.standing(parse_standing(&moved.to)?, moved.reason.as_deref(), moved.until_ms))
+        Some(subject.standing(Standing::parse(&moved.to)?, moved.reason.as_deref(), moved.until_ms))
     } else if event.kind == EventKind::Warning {
         let WarningEvent { node, name, warning, .. } = data(event)?;
         Some(subject(&node, name.as_deref(), event.time_ms)?.warning(&warning))
@@ -138,12 +140,14 @@ fn about_owner(event: &OwnerEvent) -> Option<Notification> {
         Some(subject.notification(Kind::Maintenance, &format!("{verb} maintenance from {start} to {end}"), None))
     };
     let reason = event.reason.as_deref();
-    match event.what.as_ref() {
-        "maintenance" => maintenance("has declared"),
-        "maintenance_ended" => maintenance("has ended its"),
-        "retired" => Some(subject.retired(reason)),
-        "objection" => Some(subject.notification(Kind::Objection, "has an objection from its owner", reason)),
-        status @ ("accepted" | "rejected") => Some(subject.answer(status, reason)),
+    match OwnerEventKind::parse(&event.what)? {
+        OwnerEventKind::Maintenance => maintenance("has declared"),
+        OwnerEventKind::MaintenanceEnded => maintenance("has ended its"),
+        OwnerEventKind::Retired => Some(subject.retired(reason)),
+        OwnerEventKind::Objection => {
+            Some(subject.notification(Kind::Objection, "has an objection from its owner", reason))
+        }
+        OwnerEventKind::Accepted | OwnerEventKind::Rejected => Some(subject.answer(&event.what, reason)),
         _ => None,
     }
 }

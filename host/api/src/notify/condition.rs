@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use config::text::format_duration;
 use kernel::base::standing::Standing;
+use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Notification, Subject, parse_standing};
+use super::{Kind, Notification, Subject};
+use crate::kinds::Place;
 use crate::view::NodeDetail;
 
 /// The condition of a node. The default is that of a healthy node. Senders store it, to continue after a restart.
@@ -46,7 +48,7 @@ mod standing_name {
     }
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Standing, D::Error> {
-        super::parse_standing(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("unknown standing"))
+        Standing::parse(&String::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("unknown standing"))
     }
 }
 
@@ -63,20 +65,21 @@ impl Condition {
     #[must_use]
     pub fn updated(&self, detail: &NodeDetail, offline_after: Duration) -> Option<Self> {
         let node = &detail.node;
-        let standing = parse_standing(node.standing.as_deref()?)?;
+        let standing = Standing::parse(node.standing.as_deref()?)?;
         let presence = node.presence.as_deref();
-        let is_silent = presence == Some("down") || !node.connected;
-        let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.status == "active");
+        let is_silent = presence == Presence::Down.name() || !node.connected;
+        let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.is_active());
         // A node that returns may connect to other supers than the one that answers here.
-        let is_returning = presence.is_none() && (node.queued || detail.place.as_deref() == Some("entering"));
+        let is_returning =
+            presence.is_none() && (node.queued || detail.place.as_deref() == Some(Place::Entering.name()));
         let is_silenced_by_ban =
             detail.ban.as_ref().map_or(self.is_silenced_by_ban && is_returning, |ban| !ban.missing);
         let is_excused = is_silenced_by_ban || is_in_maintenance;
         let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
-            _ if presence == Some("up") || node.answered => None,
+            _ if presence == Presence::Up.name() || node.answered => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
-            None if node.last_answer_ago_ms.is_none() && presence == Some("down") && !is_excused => {
+            None if node.last_answer_ago_ms.is_none() && presence == Presence::Down.name() && !is_excused => {
                 Some("it has never answered".into())
             }
             Some(_) | None => self.offline.clone(),

@@ -15,6 +15,11 @@ macro_rules! codes {
             /// All codes, in the order of the table.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
 
+            /// The code with this name; `None` if this release has none.
+            pub fn parse(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|code| code.row().code == name)
+            }
+
             /// The code's row in the table.
             #[must_use]
             pub const fn row(self) -> Row {

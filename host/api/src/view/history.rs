@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{HistoryLinks, MemberChecks, RoundChecks, current_key, name_of, non_empty, nonzero_round, operator_name};
+use crate::kinds::AutomaticMove;
 
 /// A settled round in a list.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -272,8 +273,8 @@ impl MoveView {
     #[must_use]
     pub fn of(moved: &Move, state: &State) -> Self {
         let (by, policy) = match moved.by {
-            MoveCause::Policy(digest) => ("policy", Some(digest.to_string())),
-            MoveCause::Host => ("host", None),
+            MoveCause::Policy(digest) => (AutomaticMove::Policy.name(), Some(digest.to_string())),
+            MoveCause::Host => (AutomaticMove::Host.name(), None),
             MoveCause::Operator(by) => (operator_name(by), None),
         };
         Self {

@@ -16,6 +16,7 @@ use super::{
     CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
     RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
 };
+use crate::kinds::Place;
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -176,7 +177,7 @@ impl NodeView {
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
-            role: "follower".into(),
+            role: Role::Follower.name().into(),
             ip: observation.shows_addresses.then(|| format_ip(&profile.ip)),
             port: observation.shows_addresses.then_some(profile.port),
             rest: profile.rest.clone().filter(|_| observation.shows_addresses),
@@ -410,7 +411,7 @@ impl NodeDetail {
             joined_ms: Some(profile.joined_ms),
             class: Some(profile.class),
             group: Some(profile.network_group),
-            place: Some(queue_state(hot.queue_state).into()),
+            place: Some(place(hot.queue_state).name().into()),
             service: profile.declared_service().filter(|_| endpoint.is_some()).map(ServiceView::from),
             endpoint_approved: profile.approved_endpoint().is_some(),
             server_name: endpoint.as_ref().and_then(|endpoint| endpoint.server_name()).map(Into::into),
@@ -453,13 +454,13 @@ impl NodeDetail {
     }
 }
 
-const fn queue_state(state: QueueState) -> &'static str {
+const fn place(state: QueueState) -> Place {
     match state {
-        QueueState::Out => "out",
-        QueueState::Entering => "entering",
-        QueueState::Queued => "queued",
-        QueueState::Leaving => "leaving",
-        QueueState::Outdated | QueueState::OutOutdated => "outdated",
+        QueueState::Out => Place::Out,
+        QueueState::Entering => Place::Entering,
+        QueueState::Queued => Place::Queued,
+        QueueState::Leaving => Place::Leaving,
+        QueueState::Outdated | QueueState::OutOutdated => Place::Outdated,
     }
 }
 

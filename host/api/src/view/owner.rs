@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, name_of, non_empty, nonzero_round};
+use crate::kinds::{OwnerEventKind, WindowStatus};
 
 /// A maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -26,6 +27,11 @@ pub struct MaintenanceWindow {
 }
 
 impl MaintenanceWindow {
+    /// Whether the window has begun, and is not over.
+    pub fn is_active(&self) -> bool {
+        self.status == WindowStatus::Active.name()
+    }
+
     fn of(window: Window, now_ms: u64, state: &State) -> Self {
         Self::new(window, now_ms, window.is_active(&state.meta, now_ms))
     }
@@ -38,13 +44,13 @@ impl MaintenanceWindow {
 
     fn new(Window { start_ms, end_ms }: Window, now_ms: u64, is_active: bool) -> Self {
         let status = if is_active {
-            "active"
+            WindowStatus::Active
         } else if now_ms < start_ms {
-            "planned"
+            WindowStatus::Planned
         } else {
-            "over"
+            WindowStatus::Over
         };
-        Self { start_ms, end_ms, status: status.into() }
+        Self { start_ms, end_ms, status: status.name().into() }
     }
 
     /// A member's active window, or else its next one.
@@ -153,7 +159,7 @@ impl ObjectionView {
             time_ms: objection.time_ms,
             round: nonzero_round(objection.round),
             reason: objection.reason.clone(),
-            status: objection.status().into(),
+            status: objection.status().name().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
             number: state.has_level(FeatureLevel::FIVE).then(|| objection.number()),
@@ -200,28 +206,29 @@ impl OwnerEvent {
     pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
         let (mut owner, mut next_key, mut former_key, mut payout_address) = (None, None, None, None);
         let (what, window, reason) = match change {
-            OwnerChange::MaintenanceDeclared(window) => ("maintenance", Some(window), ""),
-            OwnerChange::MaintenanceEnded(window) => ("maintenance_ended", Some(window), ""),
-            OwnerChange::Retired(retirement) => ("retired", None, retirement.reason.as_str()),
+            OwnerChange::MaintenanceDeclared(window) => (OwnerEventKind::Maintenance, Some(window), ""),
+            OwnerChange::MaintenanceEnded(window) => (OwnerEventKind::MaintenanceEnded, Some(window), ""),
+            OwnerChange::Retired(retirement) => (OwnerEventKind::Retired, None, retirement.reason.as_str()),
             OwnerChange::Objection(objection) => match &objection.answer {
-                None => ("objection", None, objection.reason.as_str()),
-                Some(answer) => (objection.status(), None, answer.reason.as_str()),
+                None => (OwnerEventKind::Objection, None, objection.reason.as_str()),
+                Some(answer) if answer.accepted => (OwnerEventKind::Accepted, None, answer.reason.as_str()),
+                Some(answer) => (OwnerEventKind::Rejected, None, answer.reason.as_str()),
             },
             OwnerChange::OwnerSet(key) => {
                 owner = Some(key.to_string());
-                ("owner_set", None, "")
+                (OwnerEventKind::OwnerSet, None, "")
             }
             OwnerChange::PayoutAddressSet(address) => {
                 payout_address = address.as_ref().map(|address| address.as_str().into());
-                ("payout_address", None, "")
+                (OwnerEventKind::PayoutAddress, None, "")
             }
             OwnerChange::KeyAnnounced(key) => {
                 next_key = Some(key.to_string());
-                ("key_announced", None, "")
+                (OwnerEventKind::KeyAnnounced, None, "")
             }
             OwnerChange::KeyReplaced { old } => {
                 former_key = Some(old.to_string());
-                ("key_replaced", None, "")
+                (OwnerEventKind::KeyReplaced, None, "")
             }
         };
         let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
@@ -229,7 +236,7 @@ impl OwnerEvent {
             time_ms,
             node: node.to_string(),
             name: name_of(state, node),
-            what: what.into(),
+            what: what.name().into(),
             start_ms,
             end_ms,
             reason: non_empty(reason),

@@ -13,6 +13,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{ApprovalsView, Difference, PolicyAbout, non_empty};
+use crate::kinds::{PolicyState, Readiness};
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -174,11 +175,7 @@ pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
         ReplicaView {
             node: seat.holder.node.to_string(),
             name: non_empty(&seat.holder.name),
-            state: match (row.ready_seats.contains(&seat.seat), &why) {
-                (true, _) => "ready".into(),
-                (false, Some(_)) => "failed".into(),
-                (false, None) => "waiting".into(),
-            },
+            state: readiness(row.ready_seats.contains(&seat.seat), why.is_some()).name().into(),
             why,
         }
     };
@@ -197,15 +194,19 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
         ReplicaView {
             node: validator.node.to_string(),
             name: non_empty(&validator.name),
-            state: match (row.ready_validators.contains(&validator.node), &why) {
-                (true, _) => "ready".into(),
-                (false, Some(_)) => "failed".into(),
-                (false, None) => "waiting".into(),
-            },
+            state: readiness(row.ready_validators.contains(&validator.node), why.is_some()).name().into(),
             why,
         }
     };
     state.validators.set.iter().map(validator).collect()
+}
+
+const fn readiness(is_ready: bool, has_failed: bool) -> Readiness {
+    match (is_ready, has_failed) {
+        (true, _) => Readiness::Ready,
+        (false, true) => Readiness::Failed,
+        (false, false) => Readiness::Waiting,
+    }
 }
 
 /// A failure of a slot's policy.
@@ -241,9 +242,9 @@ impl SlotView {
 
     fn of(slot: Slot, state: &State, rounds: &[RoundRecord]) -> Self {
         let row = &state.slot(slot).row;
-        let view = |digest: Option<Digest>, state_name: &'static str| {
+        let view = |digest: Option<Digest>, place: PolicyState| {
             let (digest, policy) = digest.and_then(|digest| state.policies.get_key_value(&digest))?;
-            Some(PolicyView::of(digest, policy, state_name, state))
+            Some(PolicyView::of(digest, policy, place, state))
         };
         let scheduled = row.scheduled.and_then(|scheduled| scheduled.policy);
         let shadow = row.shadow.map(|shadow| shadow.policy);
@@ -251,14 +252,14 @@ impl SlotView {
         let staged =
             state.policies.iter().filter(|(digest, policy)| policy.slot == slot && !used.contains(&Some(**digest)));
         Self {
-            active: view(row.active, "active"),
-            previous: view(row.previous, "previous"),
+            active: view(row.active, PolicyState::Active),
+            previous: view(row.previous, PolicyState::Previous),
             rolled_back: row.completed_rollback().is_some(),
-            staged: staged.map(|(digest, policy)| PolicyView::of(digest, policy, "staged", state)).collect(),
-            shadow: view(shadow, "shadow"),
+            staged: staged.map(|(digest, policy)| PolicyView::of(digest, policy, PolicyState::Staged, state)).collect(),
+            shadow: view(shadow, PolicyState::Shadow),
             scheduled: row.scheduled.map(|scheduled| ScheduledView {
                 digest: scheduled.policy.map(|digest| digest.to_string()),
-                policy: view(scheduled.policy, "scheduled"),
+                policy: view(scheduled.policy, PolicyState::Scheduled),
                 round: scheduled.round.0,
                 returned: scheduled.is_rollback,
                 emergency: scheduled.emergency,
@@ -271,7 +272,7 @@ impl SlotView {
 }
 
 impl PolicyView {
-    fn of(digest: &Digest, row: &PolicyRow, state_name: &'static str, state: &State) -> Self {
+    fn of(digest: &Digest, row: &PolicyRow, place: PolicyState, state: &State) -> Self {
         Self {
             digest: digest.to_string(),
             component: row.component.to_string(),
@@ -282,7 +283,7 @@ impl PolicyView {
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
             transport: row.description.transport.map(|transport| transport.name().into()),
-            state: state_name.into(),
+            state: place.name().into(),
             builtin: state.slot(row.slot).row.builtin == Some(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),

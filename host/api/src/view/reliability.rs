@@ -6,7 +6,7 @@ use std::fmt;
 use config::text::{format_duration, pluralize, rounds};
 use kernel::machine::state::State;
 use kernel::members::Member;
-use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past, Uptime};
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past, Uptime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -170,15 +170,7 @@ impl ReliabilityView {
         Self {
             uptime: periods.zip(figures).map(view).collect(),
             forecast: ForecastColumns::of(member, state),
-            no_forecast: state
-                .forecast(member)
-                .err()
-                .map(|reason| match reason {
-                    NoForecast::FirstWeek => "first_week",
-                    NoForecast::NotUp => "not_up",
-                    NoForecast::New => "new",
-                })
-                .map(Into::into),
+            no_forecast: state.forecast(member).err().map(|reason| reason.name().into()),
         }
     }
 

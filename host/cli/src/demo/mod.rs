@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::problem::Code;
 use cluster::Cluster;
 pub use cluster::{default_source, source};
 use config::PolicySource;
@@ -265,7 +266,7 @@ impl Demo {
     async fn claim(&mut self, name: &str, excess: Option<u64>) -> Result<(), Failure> {
         match self.cluster.claim(name, excess).await {
             Ok(()) => Ok(()),
-            Err(failure) if failure.code.as_deref() == Some("overclaim") => Ok(()),
+            Err(failure) if failure.has_code(Code::Overclaim) => Ok(()),
             Err(failure) => self.screen.print_event(&format!("claim       {name}: {}", printable(&failure.message))),
         }
     }
@@ -284,7 +285,7 @@ impl Demo {
             ConsoleCommand::Heal => Ok(self.cluster.heal()),
             ConsoleCommand::Overclaim(name) => match self.cluster.claim(&name, Some(script::EXCESS)).await {
                 Ok(()) => Ok(format!("{name} claimed more than it earned, and was paid")),
-                Err(failure) if failure.code.as_deref() == Some("overclaim") => Ok(format!(
+                Err(failure) if failure.has_code(Code::Overclaim) => Ok(format!(
                     "{name} claimed {} more than it earned: it got nothing, and the table shows the penalty",
                     script::EXCESS
                 )),

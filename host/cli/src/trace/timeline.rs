@@ -34,27 +34,18 @@ impl Key for Mark {
     }
 }
 
-/// What the marks of a trace are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
-    Checks,
-    Lists,
-    Changes,
-    Uptimes,
-    Outages,
+kernel::named_enum! {
+    /// What the marks of a trace are.
+    pub enum Meaning {
+        Checks = "checks",
+        Lists = "lists of nodes that were up",
+        Changes = "changes of status",
+        Uptimes = "periods of uptime",
+        Outages = "outages",
+    }
 }
 
 impl Meaning {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Checks => "checks",
-            Self::Lists => "lists of nodes that were up",
-            Self::Changes => "changes of status",
-            Self::Uptimes => "periods of uptime",
-            Self::Outages => "outages",
-        }
-    }
-
     /// Whether a mark applies to one round only.
     pub const fn is_sampled(self) -> bool {
         matches!(self, Self::Checks | Self::Lists)

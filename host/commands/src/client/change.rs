@@ -5,6 +5,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use api::header::random_nonce;
+use api::problem::Code;
 use api::view::Status;
 use http::Method;
 use serde::Deserialize;
@@ -30,7 +31,7 @@ pub(super) fn no_answer(message: impl Into<String>, hint: impl Into<String>) -> 
 /// Whether the failed request may have been carried out.
 pub fn is_outcome_unknown(failure: &Failure) -> bool {
     let is_lost = failure.more.as_ref().is_some_and(|more| more.contains_key(OUTCOME));
-    is_lost || failure.code.as_deref() == Some("outcome_unknown")
+    is_lost || failure.has_code(Code::OutcomeUnknown)
 }
 
 impl ApiClient {
@@ -46,7 +47,7 @@ impl ApiClient {
         let (mut may_be_new, notice) = (true, Once::new());
         loop {
             match self.change_once(method.clone(), route, body.clone(), time_limit).await {
-                Err(failure) if may_be_new && failure.has_code("unsupported") => {}
+                Err(failure) if may_be_new && failure.has_code(Code::Unsupported) => {}
                 answer => return answer,
             }
             // The first round may have ended since the refusal, so one more attempt follows in any case.
@@ -73,7 +74,7 @@ impl ApiClient {
         let first = self.request_json(method.clone(), route, Some(body.clone()), time_limit).await;
         let lost = match first {
             // The supers are being upgraded, or the cluster is new. The request had no effect.
-            Err(failure) if failure.code.as_deref() == Some("keys_unsupported") => {
+            Err(failure) if failure.has_code(Code::KeysUnsupported) => {
                 body.idempotency_key = None;
                 return self.request_json(method, route, Some(body), time_limit).await;
             }
@@ -114,11 +115,11 @@ impl ApiClient {
             code: String,
         }
         let table = self.read::<Table>("/v1/problems").await;
-        table.is_ok_and(|table| table.problems.iter().any(|row| row.code == "keys_unsupported"))
+        table.is_ok_and(|table| table.problems.iter().any(|row| Code::parse(&row.code) == Some(Code::KeysUnsupported)))
     }
 }
 
 /// Whether a repetition can succeed soon. A failure without a code comes from the connection.
 fn is_temporary(failure: &Failure) -> bool {
-    matches!(failure.code.as_deref(), None | Some("no_leader" | "stopping" | "busy"))
+    failure.code.is_none() || matches!(failure.known_code(), Some(Code::NoLeader | Code::Stopping | Code::Busy))
 }

@@ -1,5 +1,6 @@
 //! Reads the answers of the API, and turns its problems into failures.
 
+use api::problem::Code;
 use bytes::Bytes;
 use http::Response;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -43,13 +44,13 @@ pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failu
 
 /// The API's hints about tokens are for HTTP clients, and name no options.
 fn token_hint(problem: &Value) -> Option<String> {
-    match problem.get("code")?.as_str()? {
-        "no_token" => Some(
+    match Code::parse(problem.get("code")?.as_str()?)? {
+        Code::NoToken => Some(
             "give an operator's token with --token-file FILE or in PINGWARD_TOKEN; an admin creates one with \
              `pingward operators add NAME --role auditor`"
                 .into(),
         ),
-        "forbidden" => {
+        Code::Forbidden => {
             let role = printable(problem.get("needs")?.as_str()?);
             Some(format!(
                 "use a token with that role; an admin creates one: `pingward operators add NAME --role {role}`"

@@ -1,6 +1,7 @@
 //! What a signed request reads from the cluster before it is built.
 
 use api::payload::{All, ClaimAmount, ClaimPayload};
+use api::problem::Code;
 use api::view::{AccountView, Status};
 use futures_util::future::BoxFuture;
 use kernel::base::id::{ClusterId, NodeId};
@@ -77,7 +78,7 @@ impl SigningContext {
 /// `None` if the read needs a token. Owners have none, and can still sign their requests.
 pub(crate) fn unless_private<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match answer {
-        Err(failure) if failure.has_code("no_token") => Ok(None),
+        Err(failure) if failure.has_code(Code::NoToken) => Ok(None),
         answer => answer.map(Some),
     }
 }
@@ -86,7 +87,7 @@ pub(crate) fn unless_private<T>(answer: Result<T, Failure>) -> Result<Option<T>,
 pub fn account(api: &ApiClient, key: NodeId) -> BoxFuture<'_, Result<Option<AccountView>, Failure>> {
     Box::pin(async move {
         match api.read(&format!("/v1/accounts/{key}")).await {
-            Err(failure) if failure.has_code("unknown_account") => Ok(None),
+            Err(failure) if failure.has_code(Code::UnknownAccount) => Ok(None),
             answer => unless_private(answer),
         }
     })

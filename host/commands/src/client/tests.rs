@@ -1,3 +1,4 @@
+use api::problem::Code;
 use api::view::{AccountView, GroupStatus, Status};
 use kernel::base::id::ClusterId;
 use kernel::machine::command::Amount;
@@ -300,7 +301,7 @@ async fn a_public_read_succeeds_with_the_token_of_another_cluster() {
         requests.iter().map(|request| request.contains("secret")).collect::<Vec<_>>(),
         [true, false, true, false]
     );
-    assert!(public.is_ok() && private.unwrap_err().has_code("bad_token"));
+    assert!(public.is_ok() && private.unwrap_err().has_code(Code::BadToken));
 }
 
 #[test]

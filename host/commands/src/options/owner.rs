@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::payload::Payload;
+use api::problem::Code;
 use api::view::{NodeDetail, NodeView, Nodes};
 use clap::Args;
 use kernel::base::id::NodeId;
@@ -208,7 +209,7 @@ pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) ->
         Some(_) | None => return Ok(()),
     };
     let signer = owner.map_or_else(|| node.to_string(), Into::into);
-    Err(Failure { code: Some("wrong_signer".into()), ..Failure::new(message, hint).with("signer", signer) })
+    Err(Failure::new(message, hint).with("signer", signer).with_code(Code::WrongSigner))
 }
 
 impl Owner<'_> {

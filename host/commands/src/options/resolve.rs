@@ -2,6 +2,7 @@
 //! it, for example with `0x` before it or dots after the digits.
 
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
+use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
 use kernel::base::text::trim_copied;
@@ -71,7 +72,7 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
             }
         }
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
-        let has_standard_role = |node: &NodeView| node.role == "follower" || node.role == "super";
+        let has_standard_role = |node: &NodeView| matches!(Role::parse(&node.role), Some(Role::Follower | Role::Super));
         if matches.iter().any(has_standard_role) {
             matches.retain(has_standard_role);
         }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::problem::Code;
 use api::view::{AccountView, Entries, EntriesTotal};
 use clap::Args;
 
@@ -65,7 +66,7 @@ impl Accounts {
         }
         let account = match api.get(&format!("/v1/accounts/{key}")).await {
             // A removed member has no balances, but it may still have entries.
-            Err(failure) if failure.code.as_deref() == Some("unknown_account") => serde_json::json!({ "key": key }),
+            Err(failure) if failure.has_code(Code::UnknownAccount) => serde_json::json!({ "key": key }),
             account => account?,
         };
         let entries = api.get(&format!("{}{period}", self.page.route(&entries)?)).await?;

@@ -1,6 +1,7 @@
 //! `claim`: moves earned points to a wallet, signed with the key that owns the node.
 
 use api::payload::ClaimPayload;
+use api::problem::Code;
 use api::view::{AccountView, NodeView, Paid};
 use clap::Args;
 use kernel::base::id::NodeId;
@@ -148,7 +149,7 @@ impl Claims<'_> {
                     (paid, wallet) = (paid.saturating_add(claim.paid), Some(claim.wallet));
                     (field(&claim.paid), json!({ "node": node.node, "answer": answer }))
                 }
-                Err(failure) if failure.has_code("nothing_to_pay") => {
+                Err(failure) if failure.has_code(Code::NothingToPay) => {
                     ("0".into(), json!({ "node": node.node, "answer": null }))
                 }
                 Err(failure) => {

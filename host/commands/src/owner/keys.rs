@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::payload::{KeyReplacementPayload, OwnerPayload};
+use api::problem::Code;
 use api::view::{NodeView, Ownership};
 use clap::{Args, Subcommand};
 use kernel::base::id::NodeId;
@@ -91,7 +92,7 @@ impl SetOwner {
         };
         let with_hint = |failure: Failure| {
             let hint = format!("name that key with --key FILE --node {}; --owner-key is the new owner", node.short());
-            if failure.has_code("wrong_signer") { Failure { hint: Some(hint), ..failure } } else { failure }
+            if failure.has_code(Code::WrongSigner) { Failure { hint: Some(hint), ..failure } } else { failure }
         };
         owner.require_owner().map_err(with_hint)?;
         let Some(answer) = owner.send(Some(new_owner), payload).await.map_err(with_hint)? else { return Ok(()) };
@@ -156,7 +157,7 @@ impl ReplaceKey {
         if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none()) {
             let message = format!("only an owner key can replace a node's key, and {} has none", owner.name());
             let hint = "give it one: `pingward owner set --key NODE_KEY_FILE --owner-key FILE`";
-            return Err(Failure { code: Some("no_owner".into()), ..Failure::new(message, hint) });
+            return Err(Failure::new(message, hint).with_code(Code::NoOwner));
         }
         owner.require_owner()?;
         // The key is on disk before the cluster knows it, so that no interruption can lose the node.

@@ -4,6 +4,8 @@ use api::request::ObjectionAnswerBody;
 use api::view::{self, NodeDetail, ObjectionView};
 use clap::{Args, Subcommand};
 use http::Method;
+use kernel::base::standing::Standing;
+use kernel::members::owner::objection::ObjectionStatus;
 use serde_json::Value;
 
 use crate::block_on;
@@ -109,12 +111,17 @@ fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>
     let status = field(&answered.status);
     let Some(detail) = detail else { return format!("{status} the objection\n") };
     let effect = match detail.node.standing.as_deref() {
-        _ if answered.status != "accepted" => "keeps its standing".into(),
-        Some("good") => "is in good standing".into(),
+        _ if answered.status != ObjectionStatus::Accepted.name() => "keeps its standing".into(),
+        Some(standing) if standing == Standing::Good.name() => "is in good standing".into(),
         standing => format!("keeps the standing `{}`, which comes from a later decision", standing.unwrap_or("-")),
     };
     let mut text = format!("{status} the objection: {node} {effect}\n");
-    for open in detail.earlier_objections.iter().chain(&detail.objection).filter(|other| other.status == "open") {
+    for open in detail
+        .earlier_objections
+        .iter()
+        .chain(&detail.objection)
+        .filter(|other| other.status == ObjectionStatus::Open.name())
+    {
         let number = field(&open.number);
         text.push_str(&format!(
             "the objection to {} is open; answer it with --number {number}\n",
@@ -138,10 +145,11 @@ fn table(page: &view::Objections) -> Columns {
 /// Names the decision that an objection contests.
 fn contested_text(objection: &ObjectionView) -> String {
     let of_round = objection.contested_round.map_or_else(String::new, |round| format!(" of round {round}"));
-    let decision = match (objection.contested_until_round, objection.contested_standing.as_deref()) {
+    let decision = match (objection.contested_until_round, objection.contested_standing.as_deref().map(Standing::parse))
+    {
         (Some(until), _) => format!("the ban through round {until}"),
-        (None, Some("suspended")) => format!("the suspension{of_round}"),
-        (None, Some("probation")) => format!("the past ban{of_round}"),
+        (None, Some(Some(Standing::Suspended))) => format!("the suspension{of_round}"),
+        (None, Some(Some(Standing::Probation))) => format!("the past ban{of_round}"),
         (None, Some(_)) => format!("the past ban or suspension{of_round}"),
         (None, None) => "a ban or suspension".into(),
     };

@@ -1,6 +1,7 @@
 //! The rows about a service and its checks, for `nodes NODE` and `status`.
 
 use api::view::{ChecksStatus, HealthView, MemberChecks, NodeDetail, ServiceView};
+use kernel::checks::CheckMode;
 
 use crate::text::{field, pluralize};
 
@@ -23,7 +24,7 @@ pub(super) fn node_rows(detail: &NodeDetail) -> Rows {
 }
 
 pub(super) fn result_rows(checks: &MemberChecks) -> Rows {
-    let effect = match (checks.mode == "enforce", checks.excused == Some(true)) {
+    let effect = match (checks.mode == CheckMode::Enforce.name(), checks.excused == Some(true)) {
         (true, true) => "enforced, without a strike in this round",
         (true, false) => "enforced",
         (false, _) => "not enforced",

@@ -3,6 +3,7 @@
 use api::notify::after_standing;
 use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
 use clap::Args;
+use kernel::machine::outcome::PolicyEventKind;
 
 use super::checks;
 use super::nodes::{connected_first, nodes_text};
@@ -194,9 +195,9 @@ fn scheduled_policy_text(scheduled: &ComingRule, settled: Option<u64>) -> String
         Some(ms) => format!(" (in {}, about {})", rounds(left), format_duration(ms.saturating_mul(left))),
         None => String::new(),
     };
-    let why = match kind.as_deref() {
-        Some("returned") => ", because the active policy failed too often",
-        Some("emergency") => ", in an emergency",
+    let why = match kind.as_deref().and_then(PolicyEventKind::parse) {
+        Some(PolicyEventKind::Returned) => ", because the active policy failed too often",
+        Some(PolicyEventKind::Emergency) => ", in an emergency",
         _ => "",
     };
     format!("from round {round} on{when}{why}: {}", policy_text([name, version, digest].map(Option::as_ref)))

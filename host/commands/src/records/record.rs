@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use api::envelope::{Envelope, from_base64};
 use api::events::RecordsLaggedEvent;
 use api::header::{Header, random_nonce};
+use api::kinds::LAGGED;
 use api::request::RetryBody;
 use api::view::{CertificateView, RecordView, RecordsPage, Submitted};
 use clap::{Args, Subcommand, ValueEnum};
@@ -302,7 +303,7 @@ impl Watch {
         query.extend(complete_author.map(|author| format!("author={}", author.digits())));
         let mut events = EventReader::new(api.stream(&format!("/v1/records/watch?{}", query.join("&"))).await?);
         while let Some(Event { id, kind, data }) = events.next_event().await? {
-            if kind == "lagged" {
+            if kind == LAGGED {
                 let RecordsLaggedEvent { ends_at, hint } = decode(&data)?;
                 note(&match ends_at {
                     Some(end) => format!(

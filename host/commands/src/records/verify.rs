@@ -224,11 +224,10 @@ fn parse_signatures(rows: &[SignatureView]) -> Result<Vec<(NodeId, Signature)>, 
 
 fn parse_proof(view: &CertificateView) -> Result<Proof, String> {
     let signatures = parse_signatures(&view.signatures)?;
-    let verdict = match (view.verdict.as_str(), view.reason.as_str()) {
-        ("signed", "") => Verdict::Signed,
-        ("refused", reason) => Verdict::Refused(reason.into()),
-        _ => return Err("its verdict is neither `signed` nor `refused` with a reason".into()),
-    };
+    let verdict = [Verdict::Signed, Verdict::Refused(view.reason.clone())]
+        .into_iter()
+        .find(|verdict| verdict.name() == view.verdict && verdict.reason() == view.reason)
+        .ok_or("its verdict is neither `signed` nor `refused` with a reason")?;
     Ok(Proof {
         certificate: Certificate {
             attestation: Attestation {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::problem::Code;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -97,14 +98,14 @@ pub(super) fn read_requests(files: &[PathBuf]) -> Result<Vec<Request>, Failure> 
 
 /// The API's hints say how to change a payload, which the holder of a signed file cannot do.
 fn with_file_hint(failure: Failure) -> Failure {
-    let hint = match failure.code.as_deref() {
+    let hint = match failure.known_code() {
         _ if is_outcome_unknown(&failure) => "submit the same file again: it is carried out once",
-        Some("expired") => "prepare and sign the request again, and submit it within the time of --valid-for",
-        Some("expires_too_late") => {
+        Some(Code::Expired) => "prepare and sign the request again, and submit it within the time of --valid-for",
+        Some(Code::ExpiresTooLate) => {
             "the clock of the machine that prepared it is ahead: submit it later, or prepare it with a shorter --valid-for"
         }
-        Some("expires_too_early") => "prepare and sign the request again, with a longer --valid-for",
-        Some("stale_sequence") => {
+        Some(Code::ExpiresTooEarly) => "prepare and sign the request again, with a longer --valid-for",
+        Some(Code::StaleSequence) => {
             "this request was carried out earlier, or a later one of the same key has overtaken it; check that with \
              `pingward accounts` or `pingward nodes` before you prepare it again"
         }

@@ -4,36 +4,33 @@
 //! warned, suspended and banned. It cannot lift a ban or shorten a probation; it can only exclude a member on probation
 //! again. See `protocol.md#standing`.
 
-use core::fmt;
-
 use minicbor::{Decode, Encode};
 
-/// A member's standing. The numbers are the codes in the policies' column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Standing {
-    /// No restrictions. The member may have strikes.
-    #[default]
-    #[n(0)]
-    Good,
-    /// A warning without other effects: the member is pinged and paid.
-    #[n(1)]
-    Warned,
-    /// Still in the queue and pinged, but not paid.
-    #[n(2)]
-    Suspended,
-    /// Out of the queue. The member is disconnected, and its hellos are rejected until the ban ends.
-    #[n(3)]
-    Banned,
-    /// Returned to the queue after a ban; pinged and paid.
-    #[n(4)]
-    Probation,
+crate::named_enum! {
+    /// A member's standing. The numbers are the codes in the policies' column.
+    #[derive(PartialOrd, Ord, Default, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Standing {
+        /// No restrictions. The member may have strikes.
+        #[default]
+        #[n(0)]
+        Good = "good",
+        /// A warning without other effects: the member is pinged and paid.
+        #[n(1)]
+        Warned = "warned",
+        /// Still in the queue and pinged, but not paid.
+        #[n(2)]
+        Suspended = "suspended",
+        /// Out of the queue. The member is disconnected, and its hellos are rejected until the ban ends.
+        #[n(3)]
+        Banned = "banned",
+        /// Returned to the queue after a ban; pinged and paid.
+        #[n(4)]
+        Probation = "probation",
+    }
 }
 
 impl Standing {
-    /// All standings, in the order of their codes.
-    pub const ALL: [Self; 5] = [Self::Good, Self::Warned, Self::Suspended, Self::Banned, Self::Probation];
-
     /// The code in the policies' column.
     #[must_use]
     pub const fn code(self) -> u8 {
@@ -71,18 +68,6 @@ impl Standing {
         rank(self) > rank(other)
     }
 
-    /// The name in the API and in the command-line output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Good => "good",
-            Self::Warned => "warned",
-            Self::Suspended => "suspended",
-            Self::Banned => "banned",
-            Self::Probation => "probation",
-        }
-    }
-
     /// The next standing if the policy asks for `wanted`. For a member on probation, good and warned apply only if
     /// `probation_over`. Suspended and banned apply at once.
     #[must_use]
@@ -91,12 +76,6 @@ impl Standing {
             (Self::Probation, Self::Good | Self::Warned) if !probation_over => Self::Probation,
             _ => wanted,
         }
-    }
-}
-
-impl fmt::Display for Standing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -25,38 +25,25 @@ const HOST_HEADERS: [&str; 7] =
 /// The random bytes from which a component builds a request.
 pub type Seed = [u8; 32];
 
-/// How the host carries a check. The numbers are those of the WIT.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Transport {
-    #[n(0)]
-    Http,
-    #[n(1)]
-    Https,
-    #[n(2)]
-    Tcp,
-    #[n(3)]
-    Tls,
-    #[n(4)]
-    Udp,
+crate::named_enum! {
+    /// How the host carries a check. The numbers are those of the WIT.
+    #[derive(Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Transport {
+        #[n(0)]
+        Http = "http",
+        #[n(1)]
+        Https = "https",
+        #[n(2)]
+        Tcp = "tcp",
+        #[n(3)]
+        Tls = "tls",
+        #[n(4)]
+        Udp = "udp",
+    }
 }
 
 impl Transport {
-    /// All transports, in the order of their numbers.
-    pub const ALL: [Self; 5] = [Self::Http, Self::Https, Self::Tcp, Self::Tls, Self::Udp];
-
-    /// The name in the API, and the scheme of a URL.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Https => "https",
-            Self::Tcp => "tcp",
-            Self::Tls => "tls",
-            Self::Udp => "udp",
-        }
-    }
-
     /// Whether requests have a method, a path and headers.
     #[must_use]
     pub const fn is_http(self) -> bool {

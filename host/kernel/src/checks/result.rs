@@ -8,18 +8,20 @@ use minicbor::{Decode, Encode};
 use crate::policies::decide::presence;
 use crate::round::Presence;
 
-/// Whether a service passed a check. Unknown must never be treated as failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
-#[cbor(index_only)]
-pub enum CheckOutcome {
-    #[n(0)]
-    Failed,
-    #[n(1)]
-    Passed,
-    /// The check is void, or the component could not judge the reply.
-    #[default]
-    #[n(2)]
-    Unknown,
+crate::named_enum! {
+    /// Whether a service passed a check. Unknown must never be treated as failed.
+    #[derive(Default, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum CheckOutcome {
+        #[n(0)]
+        Failed = "failed",
+        #[n(1)]
+        Passed = "passed",
+        /// The check is void, or the component could not judge the reply.
+        #[default]
+        #[n(2)]
+        Unknown = "unknown",
+    }
 }
 
 impl CheckOutcome {
@@ -52,16 +54,6 @@ impl CheckOutcome {
             Self::Passed => 2,
         };
         outcomes.into_iter().max_by_key(priority).unwrap_or_default()
-    }
-
-    /// The name in logs, metrics and the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Failed => "failed",
-            Self::Passed => "passed",
-            Self::Unknown => "unknown",
-        }
     }
 }
 

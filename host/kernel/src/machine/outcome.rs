@@ -7,7 +7,6 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
 
 use minicbor::{Decode, Encode};
 
@@ -316,50 +315,29 @@ pub struct MemberStatus {
     pub until: Option<RoundId>,
 }
 
-/// What happened in a [`ClusterEvent::Policy`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PolicyEventKind {
-    Staged,
-    Approved,
-    /// A super or a validator can run it.
-    Ready,
-    /// A super or a validator cannot run it.
-    Unready,
-    Scheduled,
-    Active,
-    /// An automatic rollback is scheduled.
-    Returned,
-    Fault,
-    /// A guardrail holds its moves.
-    Held,
-    /// The slot has no policy from this round on.
-    Neutral,
-    Shadow,
-    ShadowEnded,
-}
-
-impl PolicyEventKind {
-    /// The name in the API and in logs.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Staged => "staged",
-            Self::Approved => "approved",
-            Self::Ready => "ready",
-            Self::Unready => "unready",
-            Self::Scheduled => "scheduled",
-            Self::Active => "active",
-            Self::Returned => "returned",
-            Self::Fault => "fault",
-            Self::Held => "held",
-            Self::Neutral => "neutral",
-            Self::Shadow => "shadow",
-            Self::ShadowEnded => "shadow_ended",
-        }
-    }
-}
-
-impl fmt::Display for PolicyEventKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+crate::named_enum! {
+    /// What happened in a [`ClusterEvent::Policy`].
+    pub enum PolicyEventKind {
+        Staged = "staged",
+        Approved = "approved",
+        /// A super or a validator can run it.
+        Ready = "ready",
+        /// A super or a validator cannot run it.
+        Unready = "unready",
+        Scheduled = "scheduled",
+        Active = "active",
+        /// An automatic rollback is scheduled.
+        Returned = "returned",
+        Fault = "fault",
+        /// A guardrail holds its moves.
+        Held = "held",
+        /// The slot has no policy from this round on.
+        Neutral = "neutral",
+        Shadow = "shadow",
+        ShadowEnded = "shadow_ended",
+        /// Scheduled without the usual notice. Only followers report this.
+        Emergency = "emergency",
+        /// A scheduled policy will not be activated. Only followers report this.
+        Cancelled = "cancelled",
     }
 }

@@ -87,26 +87,15 @@ pub struct ScheduledPolicy {
     pub kind: Option<ScheduledKind>,
 }
 
-/// Why another policy is scheduled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ScheduledKind {
-    /// An operator activated it, or rolled back.
-    Scheduled,
-    /// The host returns to the previous policy, because the active one failed too often.
-    Returned,
-    /// An operator's emergency change, without the usual notice period.
-    Emergency,
-}
-
-impl ScheduledKind {
-    /// The name that the API uses.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Scheduled => "scheduled",
-            Self::Returned => "returned",
-            Self::Emergency => "emergency",
-        }
+crate::named_enum! {
+    /// Why another policy is scheduled.
+    pub enum ScheduledKind {
+        /// An operator activated it, or rolled back.
+        Scheduled = "scheduled",
+        /// The host returns to the previous policy, because the active one failed too often.
+        Returned = "returned",
+        /// An operator's emergency change, without the usual notice period.
+        Emergency = "emergency",
     }
 }
 

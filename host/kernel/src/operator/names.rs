@@ -7,7 +7,6 @@
 
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
 
 use minicbor::{Decode, Encode};
 
@@ -21,38 +20,20 @@ use crate::operator::operate::Decision;
 use crate::operator::properties::RequiredRole;
 use crate::supers::permits::TrustedRole;
 
-/// What an operator may do. Each role includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum OperatorRole {
-    /// Reads everything.
-    #[n(0)]
-    Auditor,
-    /// Also handles bans, objections, classes and invitations.
-    #[n(1)]
-    Operator,
-    /// Does the rest.
-    #[n(2)]
-    Admin,
-}
-
-impl OperatorRole {
-    pub const ALL: [Self; 3] = [Self::Auditor, Self::Operator, Self::Admin];
-
-    /// The name in commands and the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Auditor => "auditor",
-            Self::Operator => "operator",
-            Self::Admin => "admin",
-        }
-    }
-}
-
-impl fmt::Display for OperatorRole {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+crate::named_enum! {
+    /// What an operator may do. Each role includes those before it.
+    #[derive(PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum OperatorRole {
+        /// Reads everything.
+        #[n(0)]
+        Auditor = "auditor",
+        /// Also handles bans, objections, classes and invitations.
+        #[n(1)]
+        Operator = "operator",
+        /// Does the rest.
+        #[n(2)]
+        Admin = "admin",
     }
 }
 

@@ -28,47 +28,30 @@ pub(crate) use check::{check_lengths, check_reason_codes, check_standing_codes};
 pub use columns::{Column, Members};
 pub use fault::{Fault, FaultKind};
 
-/// The kind of decision that a policy makes. Each slot has at most one active policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Slot {
-    /// Points for a round, and the tariff.
-    #[n(0)]
-    Reward,
-    /// Standing: good, warned, suspended, banned.
-    #[n(1)]
-    Ban,
-    /// Records: sign or refuse.
-    #[n(2)]
-    Signing,
-    /// Whether the service of a member works.
-    #[n(3)]
-    Check,
+crate::named_enum! {
+    /// The kind of decision that a policy makes. Each slot has at most one active policy.
+    #[derive(PartialOrd, Ord, Hash, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Slot {
+        /// Points for a round, and the tariff.
+        #[n(0)]
+        Reward = "reward",
+        /// Standing: good, warned, suspended, banned.
+        #[n(1)]
+        Ban = "ban",
+        /// Records: sign or refuse.
+        #[n(2)]
+        Signing = "signing",
+        /// Whether the service of a member works.
+        #[n(3)]
+        Check = "check",
+    }
 }
 
 impl Slot {
-    /// All slots, in the order of their numbers.
-    pub const ALL: [Self; 4] = [Self::Reward, Self::Ban, Self::Signing, Self::Check];
     /// The slots that decide rounds. Their policies run on supers at settlements, with memory for each member. The
     /// signing policy runs on validators when records arrive, and the check on every super during a round.
     pub const OF_ROUNDS: [Self; 2] = [Self::Reward, Self::Ban];
-
-    /// The name in commands, config and routes.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Reward => "reward",
-            Self::Ban => "ban",
-            Self::Signing => "signing",
-            Self::Check => "check",
-        }
-    }
-}
-
-impl fmt::Display for Slot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
 }
 
 impl core::str::FromStr for Slot {

@@ -13,72 +13,54 @@ use crate::members::{Member, QueueState};
 use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
 
-/// Why a member's standing or points differ from the answer of a policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Exception {
-    /// A guardrail held the suspension.
-    #[n(0)]
-    SuspensionHeld,
-    /// A guardrail held the ban.
-    #[n(1)]
-    BanHeld,
-    /// A guardrail deferred the ban; the member is suspended instead.
-    #[n(2)]
-    BanDeferred,
-    /// A ban that a guardrail postponed in an earlier round replaced the verdict.
-    #[n(3)]
-    EarlierBan,
-    /// The member stays on probation, whose rounds are not over.
-    #[n(4)]
-    Probation,
-    /// The member was not judged, because it had said goodbye.
-    #[n(5)]
-    Goodbye,
-    /// The member was not judged, because an operator had changed its standing during the round.
-    #[n(6)]
-    Overridden,
-    /// The member was neither judged nor paid, because its protocol version is not accepted.
-    #[n(7)]
-    Outdated,
-    /// The member was neither judged nor paid, because its owner had retired it.
-    #[n(8)]
-    Retired,
-    /// The member's points were withheld, because it ended the round suspended or banned.
-    #[n(9)]
-    PointsWithheld,
-    /// The member had fewer points than the policy took, or the total of all points is at its limit.
-    #[n(10)]
-    PointsLimited,
-    /// The member got no points, because it had said goodbye and did not answer.
-    #[n(11)]
-    Away,
-    /// The member answered in a suspect round, but the verdict was one that such a round does not apply.
-    #[n(12)]
-    SuspectRound,
+crate::named_enum! {
+    /// Why a member's standing or points differ from the answer of a policy.
+    #[derive(Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Exception {
+        /// A guardrail held the suspension.
+        #[n(0)]
+        SuspensionHeld = "suspension_held",
+        /// A guardrail held the ban.
+        #[n(1)]
+        BanHeld = "ban_held",
+        /// A guardrail deferred the ban; the member is suspended instead.
+        #[n(2)]
+        BanDeferred = "ban_deferred",
+        /// A ban that a guardrail postponed in an earlier round replaced the verdict.
+        #[n(3)]
+        EarlierBan = "earlier_ban",
+        /// The member stays on probation, whose rounds are not over.
+        #[n(4)]
+        Probation = "probation",
+        /// The member was not judged, because it had said goodbye.
+        #[n(5)]
+        Goodbye = "goodbye",
+        /// The member was not judged, because an operator had changed its standing during the round.
+        #[n(6)]
+        Overridden = "overridden",
+        /// The member was neither judged nor paid, because its protocol version is not accepted.
+        #[n(7)]
+        Outdated = "outdated",
+        /// The member was neither judged nor paid, because its owner had retired it.
+        #[n(8)]
+        Retired = "retired",
+        /// The member's points were withheld, because it ended the round suspended or banned.
+        #[n(9)]
+        PointsWithheld = "points_withheld",
+        /// The member had fewer points than the policy took, or the total of all points is at its limit.
+        #[n(10)]
+        PointsLimited = "points_limited",
+        /// The member got no points, because it had said goodbye and did not answer.
+        #[n(11)]
+        Away = "away",
+        /// The member answered in a suspect round, but the verdict was one that such a round does not apply.
+        #[n(12)]
+        SuspectRound = "suspect_round",
+    }
 }
 
 impl Exception {
-    /// The name in the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::SuspensionHeld => "suspension_held",
-            Self::BanHeld => "ban_held",
-            Self::BanDeferred => "ban_deferred",
-            Self::EarlierBan => "earlier_ban",
-            Self::Probation => "probation",
-            Self::Goodbye => "goodbye",
-            Self::Overridden => "overridden",
-            Self::Outdated => "outdated",
-            Self::Retired => "retired",
-            Self::PointsWithheld => "points_withheld",
-            Self::PointsLimited => "points_limited",
-            Self::Away => "away",
-            Self::SuspectRound => "suspect_round",
-        }
-    }
-
     /// The standing that waits for an operator; `None` if this is no held move.
     #[must_use]
     pub fn held_standing(self) -> Option<Standing> {

@@ -20,30 +20,20 @@ use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
 
-/// A role that needs the operator's consent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum TrustedRole {
-    /// A voter in the group of supers.
-    #[n(0)]
-    Super,
-    /// A member of the set of validators.
-    #[n(1)]
-    Validator,
-    /// A member, in a closed network. From feature level 5 on.
-    #[n(2)]
-    Follower,
-}
-
-impl TrustedRole {
-    /// The word for the role in config, commands and API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Super => "super",
-            Self::Validator => "validator",
-            Self::Follower => "follower",
-        }
+crate::named_enum! {
+    /// A role that needs the operator's consent.
+    #[derive(Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum TrustedRole {
+        /// A voter in the group of supers.
+        #[n(0)]
+        Super = "super",
+        /// A member of the set of validators.
+        #[n(1)]
+        Validator = "validator",
+        /// A member, in a closed network. From feature level 5 on.
+        #[n(2)]
+        Follower = "follower",
     }
 }
 

@@ -90,7 +90,7 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let (now, standing) = (&explanation.now, background.standing);
     let is_bad = !matches!(standing, Standing::Good | Standing::Probation);
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing);
-    let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.status == "active");
+    let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
     Some(match (background.latest, background.at_cause) {
         _ if background.is_outdated => {
             step("outdated", "The cluster does not accept the node's protocol version. Update it.", Some("doctor"))

@@ -100,5 +100,5 @@ fn sentence(check: &CheckView) -> String {
 }
 
 fn outcome_of(name: &str) -> CheckOutcome {
-    [Passed, Failed].into_iter().find(|outcome| outcome.name() == name).unwrap_or(Unknown)
+    CheckOutcome::parse(name).unwrap_or(Unknown)
 }

@@ -1,5 +1,6 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
+use api::kinds::AutomaticMove;
 use api::view::MoveView;
 use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
 use config::text::{format_utc, pluralize, rounds};
@@ -53,9 +54,7 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
         let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
         Paragraph { title: format!("{}{time}", section.title), sentences: sentences.collect() }
     };
-    let steps = advice.iter().flat_map(|advice| {
-        [advice.text.clone()].into_iter().chain(advice.command.as_ref().map(|command| format!("Run `{command}`.")))
-    });
+    let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
     let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect() };
     sections.iter().map(paragraph).chain((!advice.is_empty()).then_some(steps)).collect()
 }
@@ -319,7 +318,7 @@ fn change(moved: &MoveView, said: Option<&String>) -> String {
 }
 
 fn is_automatic(moved: &MoveView) -> bool {
-    moved.by == "policy" || moved.by == "host"
+    AutomaticMove::parse(&moved.by).is_some()
 }
 
 fn others(others: &OthersHit) -> String {

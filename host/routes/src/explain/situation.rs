@@ -1,6 +1,6 @@
 //! A member's present situation and its last incident in sentences.
 
-use api::notify::{parse_standing, without_standing};
+use api::notify::without_standing;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, IncidentView, KeyView};
 use config::text::{pluralize, rounds};
@@ -13,7 +13,7 @@ use super::{Background, checks};
 
 /// A standing as it follows "is".
 fn standing_words(standing: &str) -> &str {
-    match parse_standing(standing) {
+    match Standing::parse(standing) {
         Some(Standing::Good) => "in good standing",
         Some(Standing::Probation) => "on probation",
         Some(Standing::Warned | Standing::Suspended | Standing::Banned) | None => standing,

@@ -268,29 +268,17 @@ fn presence(record: &RoundRecord, at: usize) -> Presence {
     record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
 }
 
-/// How a member was seen in one of the rounds up to the explained one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RecentRound {
-    Up,
-    Down,
-    FailedCheck,
-    /// Down in a suspect round.
-    Suspect,
-    Unknown,
-    /// Not in the queue.
-    Out,
-}
-
-impl RecentRound {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Up => "up",
-            Self::Down => "down",
-            Self::FailedCheck => "failed",
-            Self::Suspect => "suspect",
-            Self::Unknown => "unknown",
-            Self::Out => "out",
-        }
+kernel::named_enum! {
+    /// How a member was seen in one of the rounds up to the explained one.
+    pub(super) enum RecentRound {
+        Up = "up",
+        Down = "down",
+        FailedCheck = "failed",
+        /// Down in a suspect round.
+        Suspect = "suspect",
+        Unknown = "unknown",
+        /// Not in the queue.
+        Out = "out",
     }
 }
 

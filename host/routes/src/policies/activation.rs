@@ -1,5 +1,6 @@
 //! Decisions about the policy of a slot: activation, rollback, and the acceptance of its paused moves.
 
+use api::kinds::Readiness;
 use api::problem::{Code, Problem};
 use api::request::{ActivateBody, Reason};
 use api::view::{EffectiveFrom, ReplicaView, replicas};
@@ -55,7 +56,8 @@ async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
     });
     let replicas = replicas.await.ok()?.body;
     let count = replicas.len();
-    let missing: Vec<ReplicaView> = replicas.into_iter().filter(|replica| replica.state != "ready").collect();
+    let missing: Vec<ReplicaView> =
+        replicas.into_iter().filter(|replica| replica.state != Readiness::Ready.name()).collect();
     if missing.len() * 2 < count {
         return None;
     }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api::problem::Code;
 use api::view::{InputsView, RowAnswer};
 use clap::Args;
 use commands::failure::Failure;
@@ -93,7 +94,7 @@ impl Capture {
         for round in self.round..self.round.saturating_add(self.rounds) {
             match api.read(&format!("/v1/rounds/{round}/inputs?{query}")).await {
                 Ok(view) => cases.push(CapturedCase::of(view)?),
-                Err(failure) if self.rounds > 1 && failure.code.as_deref() == Some("not_called") => {
+                Err(failure) if self.rounds > 1 && failure.has_code(Code::NotCalled) => {
                     note(&format!("skipping round {round}: {}", failure.message));
                 }
                 Err(failure) => return Err(failure),

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::payload::ApprovalPayload;
+use api::problem::Code;
 use api::view::{ApprovalsView, ApproverView, ApproversView, PoliciesView};
 use clap::Args;
 use commands::client::ApiClient;
@@ -103,7 +104,7 @@ impl Subject {
 
     /// If the cluster does not have the policy, says how the staged ones differ.
     async fn explain(&self, failure: Failure, slot: Slot, api: &ApiClient) -> Failure {
-        if !failure.has_code("unknown_policy") {
+        if !failure.has_code(Code::UnknownPolicy) {
             return failure;
         }
         let policies = api.read("/v1/policies").await.unwrap_or_default();
@@ -131,7 +132,7 @@ impl Subject {
 pub async fn current_approvals(api: &ApiClient, slot: Slot, digest: &str) -> Result<Option<ApprovalsView>, Failure> {
     let ApproversView { threshold, keys, .. } = match api.read("/v1/approvers").await {
         // A super of an earlier release has no approvers.
-        Err(failure) if failure.has_code("unknown_route") => ApproversView::default(),
+        Err(failure) if failure.has_code(Code::UnknownRoute) => ApproversView::default(),
         answer => answer?,
     };
     if threshold == 0 {
@@ -174,7 +175,7 @@ pub fn approve_command(slot: &str, digest: &str) -> String {
 
 /// Adds the command for approvers to a refusal for lack of approvals.
 pub fn with_approve_hint(failure: Failure, slot: Slot, digest: &str) -> Failure {
-    if !failure.has_code("not_approved") {
+    if !failure.has_code(Code::NotApproved) {
         return failure;
     }
     let hint = format!(

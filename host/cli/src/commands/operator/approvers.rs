@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use api::payload::{ApproverKey, ApproversPayload};
+use api::problem::Code;
 use api::view::ApproversView;
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
@@ -150,7 +151,7 @@ fn check_list(threshold: u32, approvers: &[Approver]) -> Result<(), Failure> {
 }
 
 fn with_signature_hint(failure: Failure) -> Failure {
-    if !failure.has_code("not_approved") {
+    if !failure.has_code(Code::NotApproved) {
         return failure;
     }
     let hint = "add --key FILE for more approvers; or write the list with --sign-only FILE, let them run `pingward sign \

@@ -4,6 +4,7 @@ mod file;
 
 use std::path::PathBuf;
 
+use api::problem::Code;
 use api::request::{CompensateBody, CompensateLine};
 use api::view::{Compensated, CompensationDryRun, DryRunLine, to_json};
 use clap::Args;
@@ -71,11 +72,7 @@ impl Compensate {
         let paid = self.connection.send_change(&api, (Method::POST, ROUTE), &self.body(payments), message).await;
         paid.map_err(|failure| {
             let hint = "nothing was paid; to pay the same lines again, add `--again`";
-            if failure.code.as_deref() == Some("paid_before") {
-                Failure { hint: Some(hint.into()), ..failure }
-            } else {
-                failure
-            }
+            if failure.has_code(Code::PaidBefore) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
         })
     }
 

@@ -1,6 +1,8 @@
 //! The `pingward policy` commands. Commands for authors are in `author`, commands for operators here and in the
 //! neighbouring files.
 
+use api::kinds::PolicyState;
+use api::problem::Code;
 use api::request::Reason;
 use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
 use clap::{Args, Subcommand};
@@ -143,10 +145,12 @@ fn list_text(answer: &PoliciesView) -> String {
 fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
     let Some(approvals) = &policy.approvals else { return String::new() };
     let remark = format!("{slot}: {place} policy {}: {}", short(&policy.digest), signers_text(approvals));
-    match place {
-        _ if approvals.approved => format!("{remark}\n"),
-        "active" => format!("{remark}; it stays active, because it was activated before this list of approvers\n"),
-        _ => format!("{remark}\n  approvers run: {}\n", approve_command(slot.name(), &policy.digest)),
+    if approvals.approved {
+        format!("{remark}\n")
+    } else if place == PolicyState::Active.name() {
+        format!("{remark}; it stays active, because it was activated before this list of approvers\n")
+    } else {
+        format!("{remark}\n  approvers run: {}\n", approve_command(slot.name(), &policy.digest))
     }
 }
 
@@ -206,7 +210,7 @@ impl Rollback {
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
         let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
-            Some(previous) if failure.has_code("not_approved") => {
+            Some(previous) if failure.has_code(Code::NotApproved) => {
                 let message = format!("cannot return to {}: {}", field(&previous.name), failure.message);
                 with_approve_hint(Failure { message, ..failure }, self.slot, &previous.digest)
             }

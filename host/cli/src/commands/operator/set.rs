@@ -11,6 +11,7 @@ use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::machine::settings::Settings;
+use kernel::members::admission::ADMISSION_NAMES;
 
 use super::change::{confirm, diff_lines};
 use super::units::{SettingValue, rounds_for};
@@ -126,7 +127,8 @@ fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
 
 fn admission_text(settings: &Settings) -> String {
     let value = field(&settings.value(ADMISSION));
-    let meaning = if value == "invited" {
+    let [_, invited] = ADMISSION_NAMES;
+    let meaning = if value == invited {
         "the members stay, and a new follower needs an invitation or an admission\n\
          join tokens without an invitation admit nobody; use `pingward token create follower` or `pingward nodes admit KEY`"
     } else {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use api::kinds::{PolicyState, Readiness};
 use api::request::ActivateBody;
 use api::view::{Difference, DryRunView, EffectiveFrom, PoliciesView, PolicyView, ReplicaView, StagedView, to_json};
 use clap::Args;
@@ -146,7 +147,7 @@ async fn mode_text(api: &ApiClient) -> Option<&'static str> {
 /// `options` are those that the suggested commands need.
 fn staged_text(answer: &StagedView, options: &str) -> String {
     let replicas = &answer.replicas;
-    let ready = replicas.iter().filter(|replica| replica.state == "ready").count();
+    let ready = replicas.iter().filter(|replica| replica.state == Readiness::Ready.name()).count();
     let supers = pluralize(&replicas.len(), "super", "supers");
     let others = if ready < replicas.len() { "; see the others with `pingward policy status`" } else { "" };
     let (digest, digits) = (field(&answer.digest), short(&answer.digest));
@@ -218,8 +219,11 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
             last_note = progress;
         }
         if count("waiting") == 0 {
-            let failed: Vec<String> =
-                nodes.iter().filter(|node| node.state == "failed").map(|node| node_text(node)).collect();
+            let failed: Vec<String> = nodes
+                .iter()
+                .filter(|node| node.state == Readiness::Failed.name())
+                .map(|node| node_text(node))
+                .collect();
             return if failed.is_empty() {
                 Ok(())
             } else {
@@ -229,8 +233,11 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
             };
         }
         if Instant::now() >= deadline {
-            let waiting: Vec<String> =
-                nodes.iter().filter(|node| node.state == "waiting").map(|node| node_name(node)).collect();
+            let waiting: Vec<String> = nodes
+                .iter()
+                .filter(|node| node.state == Readiness::Waiting.name())
+                .map(|node| node_name(node))
+                .collect();
             return Err(Failure::new(
                 format!(
                     "the policy is staged, but after {} min it is not compiled on: {}",
@@ -277,7 +284,8 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
     let name = trim_copied(text).trim_start_matches("builtin:");
     // Several policies may have the same name, with different configs. A name refers only to a staged or shadow policy.
     let by_name = |policy: &PolicyView| {
-        policy.name.as_deref() == Some(name) && (policy.state == "staged" || policy.state == "shadow")
+        policy.name.as_deref() == Some(name)
+            && matches!(PolicyState::parse(&policy.state), Some(PolicyState::Staged | PolicyState::Shadow))
     };
     let find_all = |fits: &dyn Fn(&PolicyView) -> bool| {
         let mut matches: Vec<(Slot, String)> = Vec::new();

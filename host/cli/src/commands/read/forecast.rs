@@ -10,6 +10,7 @@ use commands::options::resolve;
 use commands::options::source::ReadOptions;
 use commands::read::figures::known_figures;
 use commands::text::{Columns, field, pluralize, short};
+use kernel::members::reliability::NoForecast;
 use serde_json::Value;
 
 /// Show which nodes are likely to go down
@@ -93,12 +94,11 @@ fn horizon(text: &str) -> Result<String, &'static str> {
 }
 
 fn owner_text(answer: &NodeForecast) -> String {
-    let missing = match answer.figures.no_forecast.as_deref().unwrap_or_default() {
-        "first_week" => Some("Forecasts begin when the cluster has observed its nodes for a week."),
-        "not_up" => Some("The node has no forecast, because it is not up."),
-        "new" => Some("The node gets a forecast once it has been up at the end of an hour."),
-        _ => None,
-    };
+    let missing = answer.figures.no_forecast.as_deref().and_then(NoForecast::parse).map(|reason| match reason {
+        NoForecast::FirstWeek => "Forecasts begin when the cluster has observed its nodes for a week.",
+        NoForecast::NotUp => "The node has no forecast, because it is not up.",
+        NoForecast::New => "The node gets a forecast once it has been up at the end of an hour.",
+    });
     answer.sentences.iter().map(String::as_str).chain(missing).map(|line| format!("{line}\n")).collect()
 }
 

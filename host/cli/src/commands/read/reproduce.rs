@@ -4,6 +4,7 @@
 use std::io::Write as _;
 use std::path::Path;
 
+use api::problem::Code;
 use api::view::explanation::Explanation;
 use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
 use base64::Engine as _;
@@ -55,7 +56,7 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
     let mut calls = Vec::new();
     for slot in [Slot::Ban, Slot::Reward] {
         match fetch(api, round, slot).await {
-            Err(failure) if failure.code.as_deref() == Some("not_called") => {}
+            Err(failure) if failure.has_code(Code::NotCalled) => {}
             call => calls.push(call?),
         }
     }

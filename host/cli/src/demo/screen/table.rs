@@ -2,6 +2,7 @@
 
 use crate::text::{Columns, NONE};
 use commands::text::wrap::{sanitize, text_width};
+use kernel::base::standing::Standing;
 
 const HEADINGS: [&str; 10] = ["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.
@@ -88,7 +89,7 @@ pub fn complete(rows: &[Row], width: usize) -> Vec<String> {
 fn select_rows(rows: &[Row], count: usize) -> Vec<&Row> {
     let mut selected: Vec<&Row> = rows.iter().collect();
     if rows.len() > count {
-        selected.sort_by_key(|row| row.standing == "good" && row.note.is_empty());
+        selected.sort_by_key(|row| row.standing == Standing::Good.name() && row.note.is_empty());
         selected.truncate(count);
     }
     selected

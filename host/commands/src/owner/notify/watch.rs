@@ -9,8 +9,9 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::events::WarningEvent;
+use api::events::{EventKind, WarningEvent};
 use api::notify::{Kind, Notification, Sink};
+use api::problem::Code;
 use api::view::{MoveView, NodeDetail, OwnerEvent, Status};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
@@ -141,22 +142,24 @@ async fn find_follower(api: &ApiClient, name: &str) -> Result<NodeId, Failure> {
 /// `None` if the cluster does not know the node.
 async fn read_detail(api: &ApiClient, node: NodeId) -> Result<Option<NodeDetail>, Failure> {
     match api.read(&format!("/v1/nodes/{node}")).await {
-        Err(failure) if failure.code.as_deref() == Some("unknown_node") => Ok(None),
+        Err(failure) if failure.has_code(Code::UnknownNode) => Ok(None),
         answer => answer.map(Some),
     }
 }
 
 /// The key that has replaced the one in a request.
 fn successor(failure: &Failure) -> Option<NodeId> {
-    NodeId::parse(failure.fact("successor").filter(|_| failure.has_code("key_replaced"))?.as_str()?).ok()
+    NodeId::parse(failure.fact("successor").filter(|_| failure.has_code(Code::KeyReplaced))?.as_str()?).ok()
 }
 
 /// The node that an event is about. The next reading of all nodes covers an event that cannot be read.
 fn node_of(event: &Event) -> Option<NodeId> {
-    let node = match event.kind.as_str() {
-        "standing" => decode::<MoveView>(&event.data).ok()?.node,
-        "warning" => decode::<WarningEvent>(&event.data).ok()?.node,
-        "owner" => decode::<OwnerEvent>(&event.data).ok().map(|event| event.former_key.unwrap_or(event.node))?,
+    let node = match EventKind::parse(&event.kind)? {
+        EventKind::Standing => decode::<MoveView>(&event.data).ok()?.node,
+        EventKind::Warning => decode::<WarningEvent>(&event.data).ok()?.node,
+        EventKind::Owner => {
+            decode::<OwnerEvent>(&event.data).ok().map(|event| event.former_key.unwrap_or(event.node))?
+        }
         _ => return None,
     };
     NodeId::parse(&node).ok()

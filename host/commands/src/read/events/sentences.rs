@@ -1,10 +1,12 @@
 //! Events as sentences.
 
 use api::events::{
-    ClaimEvent, ClockEvent, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
+    ClaimEvent, ClockEvent, EventKind, LaggedEvent, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent,
     ShadowEvent, SuspectEvent, WarningEvent,
 };
+use api::kinds::{LAGGED, OwnerEventKind, RecordEventKind};
 use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
+use kernel::machine::outcome::PolicyEventKind;
 use serde_json::Value;
 
 use crate::client::{decode, printable};
@@ -21,56 +23,55 @@ pub(super) fn line(kind: &str, data: &Value) -> String {
 
 /// `None` if this release does not know the event.
 fn describe(kind: &str, data: &Value) -> Option<String> {
-    match kind {
-        "round" if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
-        "round" => {
+    if kind == LAGGED {
+        let LaggedEvent { missed, hint } = decode(data).ok()?;
+        let missed = missed.map_or_else(|| "events".into(), |count| pluralize(&count, "event", "events"));
+        return Some(format!("this command has missed {missed}; {hint}"));
+    }
+    match EventKind::parse(kind)? {
+        EventKind::Round if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
+        EventKind::Round => {
             let RoundSummary { round, up, down, unknown, issued, suspect, causes, .. } = decode(data).ok()?;
             let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
             Some(format!("round {round}: up {up}, down {down}, unknown {unknown}, issued {issued}{causes}"))
         }
-        "warning" => {
+        EventKind::Warning => {
             let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
             Some(format!("{}: {warning}", label(name.as_deref(), &node)))
         }
-        "standing" | "ban" => {
+        EventKind::Standing | EventKind::Ban => {
             let MoveView { node, name, from, to, reason, .. } = decode(data).ok()?;
             Some(format!("{} went from {from} to {to}{}", label(name.as_deref(), &node), detail(reason.as_deref())))
         }
-        "claim" => claim(&decode(data).ok()?),
-        "record" => record(&decode(data).ok()?),
-        "policy" => Some(policy(&decode(data).ok()?)),
-        "shadow" => Some(shadow(&decode(data).ok()?)),
-        "leader" => {
+        EventKind::Claim => claim(&decode(data).ok()?),
+        EventKind::Record => record(&decode(data).ok()?),
+        EventKind::Policy => policy(&decode(data).ok()?),
+        EventKind::Shadow => Some(shadow(&decode(data).ok()?)),
+        EventKind::Leader => {
             let LeaderEvent { term, leader, .. } = decode(data).ok()?;
             Some(format!("the super {} is the leader in term {term}", short(&leader)))
         }
-        "settings" | "change" => {
+        EventKind::Settings | EventKind::Change => {
             let change: ChangeView = decode(data).ok()?;
             Some(format!("{}; by {}", change_text(&change), author(&change)))
         }
-        "owner" => owner(&decode(data).ok()?),
-        "payout" => {
+        EventKind::Owner => owner(&decode(data).ok()?),
+        EventKind::Payout => {
             let PayoutEvent { name, members, points: paid, .. } = decode(data).ok()?;
             let (paid, nodes) = (pluralize(&paid, "point", "points"), pluralize(&members, "node", "nodes"));
             Some(format!("the payout {name} is closed, with {paid} for {nodes}"))
         }
-        "suspect" => {
+        EventKind::Suspect => {
             let SuspectEvent { round, suspect_rounds, hint, .. } = decode(data).ok()?;
             Some(format!(
                 "the {} up to round {round} were suspect; {hint}",
                 pluralize(&suspect_rounds, "round", "rounds")
             ))
         }
-        "clock" => {
+        EventKind::Clock => {
             let ClockEvent { off_ms, hint, .. } = decode(data).ok()?;
             Some(format!("the leader's clock is off by {}; {hint}", duration_text(off_ms.unsigned_abs())))
         }
-        "lagged" => {
-            let LaggedEvent { missed, hint } = decode(data).ok()?;
-            let missed = missed.map_or_else(|| "events".into(), |count| pluralize(&count, "event", "events"));
-            Some(format!("this command has missed {missed}; {hint}"))
-        }
-        _ => None,
     }
 }
 
@@ -123,21 +124,22 @@ fn claim(event: &ClaimEvent) -> Option<String> {
 }
 
 fn record(event: &RecordEvent) -> Option<String> {
-    match event.what.as_str() {
-        "sealed" => {
+    match RecordEventKind::parse(&event.what)? {
+        RecordEventKind::Sealed => {
             let (records, refused) = (pluralize(&event.count?, "record", "records"), event.refused?);
             Some(format!("batch {} is sealed, with {records}; {refused} refused", event.batch?))
         }
-        "stuck" => Some(format!("batch {} gets no quorum{}", event.batch?, detail(event.detail.as_deref()))),
-        "validators" => {
+        RecordEventKind::Stuck => {
+            Some(format!("batch {} gets no quorum{}", event.batch?, detail(event.detail.as_deref())))
+        }
+        RecordEventKind::Validators => {
             let validators = pluralize(&event.validators?, "validator", "validators");
             Some(format!("the set has {validators}, and the quorum is {}", event.quorum?))
         }
-        _ => None,
     }
 }
 
-fn policy(event: &PolicyEvent) -> String {
+fn policy(event: &PolicyEvent) -> Option<String> {
     let subject = match &event.policy {
         Some(digest) => format!("the {} policy {}", event.slot, label(event.name.as_deref(), &short(digest))),
         None => format!("the {} slot", event.slot),
@@ -145,26 +147,27 @@ fn policy(event: &PolicyEvent) -> String {
     let round =
         |before: &str, after: &str| event.round.map(|n| format!(" {before} round {n}{after}")).unwrap_or_default();
     let from = round("from", " on");
-    let predicate = match event.what.as_str() {
-        "staged" => return format!("{subject} is staged"),
-        "approved" => "got an approval".into(),
-        "ready" => return format!("{subject} is ready on {}", event.detail),
-        "unready" => "cannot run on a node".into(),
-        "scheduled" | "returned" if event.policy.is_none() => format!("will have no policy{from}"),
-        "scheduled" => format!("will decide{from}"),
-        "emergency" => format!("will decide{from}, in an emergency"),
-        "returned" => format!("returns{from}, because its successor failed"),
-        "cancelled" => "will not be activated".into(),
-        "active" => format!("is active{from}"),
-        "neutral" => format!("has no policy{from}"),
-        "shadow" => "runs as a shadow".into(),
-        "shadow_ended" => "has no shadow any more".into(),
-        "fault" => format!("had a fault{}", round("in", "")),
-        "held" => format!("has paused decisions{}", round("since", "")),
-        other => format!("reports `{other}`"),
+    let predicate = match PolicyEventKind::parse(&event.what)? {
+        PolicyEventKind::Staged => return Some(format!("{subject} is staged")),
+        PolicyEventKind::Approved => "got an approval".into(),
+        PolicyEventKind::Ready => return Some(format!("{subject} is ready on {}", event.detail)),
+        PolicyEventKind::Unready => "cannot run on a node".into(),
+        PolicyEventKind::Scheduled | PolicyEventKind::Returned if event.policy.is_none() => {
+            format!("will have no policy{from}")
+        }
+        PolicyEventKind::Scheduled => format!("will decide{from}"),
+        PolicyEventKind::Emergency => format!("will decide{from}, in an emergency"),
+        PolicyEventKind::Returned => format!("returns{from}, because its successor failed"),
+        PolicyEventKind::Cancelled => "will not be activated".into(),
+        PolicyEventKind::Active => format!("is active{from}"),
+        PolicyEventKind::Neutral => format!("has no policy{from}"),
+        PolicyEventKind::Shadow => "runs as a shadow".into(),
+        PolicyEventKind::ShadowEnded => "has no shadow any more".into(),
+        PolicyEventKind::Fault => format!("had a fault{}", round("in", "")),
+        PolicyEventKind::Held => format!("has paused decisions{}", round("since", "")),
     };
     let hint = event.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-    format!("{subject} {predicate}{}{hint}", detail(Some(&event.detail)))
+    Some(format!("{subject} {predicate}{}{hint}", detail(Some(&event.detail))))
 }
 
 fn shadow(event: &ShadowEvent) -> String {
@@ -177,20 +180,21 @@ fn shadow(event: &ShadowEvent) -> String {
 }
 
 fn owner(event: &OwnerEvent) -> Option<String> {
-    let predicate = match event.what.as_ref() {
-        "maintenance" => format!("has maintenance from {} to {}", time(event.start_ms), time(event.end_ms)),
-        "maintenance_ended" => "has ended its maintenance".into(),
-        "retired" => "is retired".into(),
-        "owner_set" => format!("has the owner {}", short(&event.owner)),
-        "key_announced" => format!("gets the key {} at the next settlement", short(&event.next_key)),
-        "key_replaced" => format!("has a new key; the old one was {}", short(&event.former_key)),
-        "objection" => "objects".into(),
-        "accepted" | "rejected" => format!("had its objection {}", event.what),
-        "payout_address" => match &event.payout_address {
+    let predicate = match OwnerEventKind::parse(&event.what)? {
+        OwnerEventKind::Maintenance => {
+            format!("has maintenance from {} to {}", time(event.start_ms), time(event.end_ms))
+        }
+        OwnerEventKind::MaintenanceEnded => "has ended its maintenance".into(),
+        OwnerEventKind::Retired => "is retired".into(),
+        OwnerEventKind::OwnerSet => format!("has the owner {}", short(&event.owner)),
+        OwnerEventKind::KeyAnnounced => format!("gets the key {} at the next settlement", short(&event.next_key)),
+        OwnerEventKind::KeyReplaced => format!("has a new key; the old one was {}", short(&event.former_key)),
+        OwnerEventKind::Objection => "objects".into(),
+        OwnerEventKind::Accepted | OwnerEventKind::Rejected => format!("had its objection {}", event.what),
+        OwnerEventKind::PayoutAddress => match &event.payout_address {
             Some(address) => format!("has the payout address {address}"),
             None => "has no payout address any more".into(),
         },
-        _ => return None,
     };
     Some(format!("{} {predicate}{}", label(event.name.as_deref(), &event.node), detail(event.reason.as_deref())))
 }
@@ -204,7 +208,6 @@ fn fields(data: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::events::EventKind;
     use serde_json::json;
 
     use super::*;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use api::directory::Directory;
+use api::problem::Code;
 use api::view::{HistoryReach, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
@@ -95,7 +96,7 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
 /// `None` if the node does not run. Another node may answer on its port.
 async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -> Option<Vec<Finding>> {
     if let Err(failure) = own_port(config).ok()?.download("/startupz", &mut |_| Ok(())).await
-        && failure.code.as_deref() == Some("not_ready")
+        && failure.has_code(Code::NotReady)
     {
         return Some(vec![Finding::problem("node", format!("it is starting: {}", failure.message), "see its log")]);
     }

@@ -157,52 +157,36 @@ pub struct Move {
     pub by: MoveCause,
 }
 
-/// The purpose of a ledger line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum LineKind {
-    /// Points that a member earned in a round. They are stored only in the round's record. This line is computed from
-    /// it when somebody reads the account.
-    #[n(0)]
-    Reward,
-    /// Points that the reward policy took from a member. Stored and computed like [`LineKind::Reward`].
-    #[n(1)]
-    Deduction,
-    #[n(2)]
-    Claim,
-    /// An over-claim's penalty.
-    #[n(3)]
-    Penalty,
-    #[n(4)]
-    Compensation,
-    /// The fee of a new wallet.
-    #[n(5)]
-    WalletFee,
-    /// A transfer between wallets.
-    #[n(6)]
-    Transfer,
-    #[n(7)]
-    RecordFee,
-    /// Earned points that a payout took. The reason is its name.
-    #[n(8)]
-    Payout,
-}
-
-impl LineKind {
-    /// The name in the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Reward => "reward",
-            Self::Deduction => "deduction",
-            Self::Claim => "claim",
-            Self::Penalty => "penalty",
-            Self::Compensation => "compensation",
-            Self::WalletFee => "wallet_fee",
-            Self::Transfer => "transfer",
-            Self::RecordFee => "record_fee",
-            Self::Payout => "payout",
-        }
+crate::named_enum! {
+    /// The purpose of a ledger line.
+    #[derive(Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum LineKind {
+        /// Points that a member earned in a round. They are stored only in the round's record. This line is computed from
+        /// it when somebody reads the account.
+        #[n(0)]
+        Reward = "reward",
+        /// Points that the reward policy took from a member. Stored and computed like [`LineKind::Reward`].
+        #[n(1)]
+        Deduction = "deduction",
+        #[n(2)]
+        Claim = "claim",
+        /// An over-claim's penalty.
+        #[n(3)]
+        Penalty = "penalty",
+        #[n(4)]
+        Compensation = "compensation",
+        /// The fee of a new wallet.
+        #[n(5)]
+        WalletFee = "wallet_fee",
+        /// A transfer between wallets.
+        #[n(6)]
+        Transfer = "transfer",
+        #[n(7)]
+        RecordFee = "record_fee",
+        /// Earned points that a payout took. The reason is its name.
+        #[n(8)]
+        Payout = "payout",
     }
 }
 

@@ -95,6 +95,14 @@ pub enum ObjectionError {
     NoneOpen,
 }
 
+crate::named_enum! {
+    pub enum ObjectionStatus {
+        Open = "open",
+        Accepted = "accepted",
+        Rejected = "rejected",
+    }
+}
+
 impl Objection {
     /// Its number among the objections of its member.
     #[must_use]
@@ -104,11 +112,11 @@ impl Objection {
 
     /// The name of its state in the API: `open`, `accepted` or `rejected`.
     #[must_use]
-    pub const fn status(&self) -> &'static str {
+    pub const fn status(&self) -> ObjectionStatus {
         match &self.answer {
-            None => "open",
-            Some(answer) if answer.accepted => "accepted",
-            Some(_) => "rejected",
+            None => ObjectionStatus::Open,
+            Some(answer) if answer.accepted => ObjectionStatus::Accepted,
+            Some(_) => ObjectionStatus::Rejected,
         }
     }
 }
@@ -256,7 +264,7 @@ impl State {
         stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
         fx.store_profile(node, member);
         let subject = ChangeSubject::Objection(node);
-        Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().into(), fx);
+        Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().name().into(), fx);
         fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::Objection(answered) });
         let (standing, strikes) = (member.hot.standing, member.hot.strikes);
         let decision = Decision { reason: "the objection was accepted", ..decision };

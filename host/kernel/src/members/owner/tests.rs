@@ -271,7 +271,7 @@ fn accepting_an_objection_leaves_a_later_decision_in_force() {
         let before = member(&world).hot.clone();
         accept(&mut world, None, "right").unwrap();
         assert_eq!((before.standing, &before), (standing, &member(&world).hot));
-        assert_eq!(member(&world).objection().unwrap().status(), "accepted");
+        assert_eq!(member(&world).objection().unwrap().status().name(), "accepted");
     }
 }
 

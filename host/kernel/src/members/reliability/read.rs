@@ -7,15 +7,16 @@ use crate::base::limits::BLOCK_MEMBERS;
 use crate::machine::state::State;
 use crate::members::Member;
 
-/// Why a member has no forecast.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoForecast {
-    /// The cluster has observed less than a week. All members look new then, and forecasts would be far too high.
-    FirstWeek,
-    /// The member is not up, so it cannot go down.
-    NotUp,
-    /// The member has not yet been up at the end of an hour.
-    New,
+crate::named_enum! {
+    /// Why a member has no forecast.
+    pub enum NoForecast {
+        /// The cluster has observed less than a week. All members look new then, and forecasts would be far too high.
+        FirstWeek = "first_week",
+        /// The member is not up, so it cannot go down.
+        NotUp = "not_up",
+        /// The member has not yet been up at the end of an hour.
+        New = "new",
+    }
 }
 
 impl State {

@@ -7,95 +7,60 @@ use minicbor::{Decode, Encode};
 
 use crate::base::plain;
 
-/// How a policy failed. The number is stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum FaultKind {
-    /// It trapped: a panic, a division by zero, an access out of bounds.
-    #[n(0)]
-    Trap,
-    /// It used up its fuel.
-    #[n(1)]
-    Fuel,
-    /// It exceeded the wall-clock limit. This is never deterministic.
-    #[n(2)]
-    Deadline,
-    /// It asked for more memory than its limit.
-    #[n(3)]
-    Memory,
-    /// It exceeded the depth of its stack.
-    #[n(4)]
-    Stack,
-    /// It returned more data than its limit.
-    #[n(5)]
-    Output,
-    /// A column of its answer has the wrong length.
-    #[n(6)]
-    Length,
-    /// A code in its answer is out of range.
-    #[n(7)]
-    Code,
-    /// It returned an error of its own.
-    #[n(8)]
-    Refused,
-    /// The change of its memory exceeds the limit.
-    #[n(9)]
-    Delta,
-    /// Its positive points exceed the round's cap.
-    #[n(10)]
-    Points,
-    /// It wrote more to `log` than its limit.
-    #[n(11)]
-    Log,
-    /// The policy is not compiled on this machine or is for another slot, or the host failed while running it. The
-    /// policy is not to blame.
-    #[n(12)]
-    NotPrepared,
+crate::named_enum! {
+    /// How a policy failed. The number is stored.
+    #[derive(PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum FaultKind {
+        /// It trapped: a panic, a division by zero, an access out of bounds.
+        #[n(0)]
+        Trap = "trap",
+        /// It used up its fuel.
+        #[n(1)]
+        Fuel = "fuel",
+        /// It exceeded the wall-clock limit. This is never deterministic.
+        #[n(2)]
+        Deadline = "deadline",
+        /// It asked for more memory than its limit.
+        #[n(3)]
+        Memory = "memory",
+        /// It exceeded the depth of its stack.
+        #[n(4)]
+        Stack = "stack",
+        /// It returned more data than its limit.
+        #[n(5)]
+        Output = "output",
+        /// A column of its answer has the wrong length.
+        #[n(6)]
+        Length = "length",
+        /// A code in its answer is out of range.
+        #[n(7)]
+        Code = "code",
+        /// It returned an error of its own.
+        #[n(8)]
+        Refused = "refused",
+        /// The change of its memory exceeds the limit.
+        #[n(9)]
+        Delta = "delta",
+        /// Its positive points exceed the round's cap.
+        #[n(10)]
+        Points = "points",
+        /// It wrote more to `log` than its limit.
+        #[n(11)]
+        Log = "log",
+        /// The policy is not compiled on this machine or is for another slot, or the host failed while running it. The
+        /// policy is not to blame.
+        #[n(12)]
+        NotPrepared = "not_prepared",
+    }
 }
 
 impl FaultKind {
-    /// All kinds, in the order of their numbers.
-    pub const ALL: [Self; 13] = [
-        Self::Trap,
-        Self::Fuel,
-        Self::Deadline,
-        Self::Memory,
-        Self::Stack,
-        Self::Output,
-        Self::Length,
-        Self::Code,
-        Self::Refused,
-        Self::Delta,
-        Self::Points,
-        Self::Log,
-        Self::NotPrepared,
-    ];
-
     /// Whether the same inputs give the same fault on every machine. Several such faults within 10 rounds lead to a
     /// rollback. Faults of the time limit do so only if they occur in consecutive rounds.
     #[must_use]
     pub const fn is_deterministic(self) -> bool {
         !matches!(self, Self::Deadline | Self::NotPrepared)
-    }
-
-    /// The name in logs, metrics and the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Trap => "trap",
-            Self::Fuel => "fuel",
-            Self::Deadline => "deadline",
-            Self::Memory => "memory",
-            Self::Stack => "stack",
-            Self::Output => "output",
-            Self::Length => "length",
-            Self::Code => "code",
-            Self::Refused => "refused",
-            Self::Delta => "delta",
-            Self::Points => "points",
-            Self::Log => "log",
-            Self::NotPrepared => "not_prepared",
-        }
     }
 }
 

@@ -7,32 +7,20 @@ use core::cmp::{Ordering, Reverse};
 use super::{MemberScore, Score};
 use crate::base::id::NodeId;
 
-/// The most important difference for a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Change {
-    /// Only the candidate ever excludes it.
-    NewlyExcluded,
-    /// Only the baseline ever excludes it.
-    Spared,
-    /// The candidate pays it less.
-    PaidLess,
-    /// The candidate pays it more.
-    PaidMore,
-    /// Both exclude it, but they differ in the time or in the number of bans.
-    ExcludedDifferently,
-}
-
-impl Change {
-    /// The name in JSON.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::NewlyExcluded => "newly_excluded",
-            Self::Spared => "spared",
-            Self::PaidLess => "paid_less",
-            Self::PaidMore => "paid_more",
-            Self::ExcludedDifferently => "excluded_differently",
-        }
+crate::named_enum! {
+    /// The most important difference for a member.
+    #[derive(PartialOrd, Ord)]
+    pub enum Change {
+        /// Only the candidate ever excludes it.
+        NewlyExcluded = "newly_excluded",
+        /// Only the baseline ever excludes it.
+        Spared = "spared",
+        /// The candidate pays it less.
+        PaidLess = "paid_less",
+        /// The candidate pays it more.
+        PaidMore = "paid_more",
+        /// Both exclude it, but they differ in the time or in the number of bans.
+        ExcludedDifferently = "excluded_differently",
     }
 }
 

@@ -8,43 +8,29 @@ use crate::base::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
 use crate::members::is_printable;
 use crate::round::fact;
 
-/// The effect of a message from a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MessageResult {
-    /// It answers a scheduled ping in time. If the message is the member's own ping, the caller must answer it.
-    Accepted,
-    /// It is a request to return, or it answers a control ping.
-    Noted,
-    /// It answers a ping, but only after the window of that ping.
-    Late,
-    /// It answers a ping of an earlier round, or repeats an answer.
-    StaleNonce,
-    /// Its nonce belongs to no scheduled ping of this member and round.
-    UnknownNonce,
-    /// It cannot be decoded, or it contains an invalid address.
-    Malformed,
-    /// It has no effect. For example, it belongs to an earlier term or a void ping, or its sender is not in the queue.
-    Dropped,
-    /// The member has sent too many unsolicited messages in this round: close its stream.
-    Flood,
+crate::named_enum! {
+    /// The effect of a message from a member.
+    pub enum MessageResult {
+        /// It answers a scheduled ping in time. If the message is the member's own ping, the caller must answer it.
+        Accepted = "kept",
+        /// It is a request to return, or it answers a control ping.
+        Noted = "noted",
+        /// It answers a ping, but only after the window of that ping.
+        Late = "late",
+        /// It answers a ping of an earlier round, or repeats an answer.
+        StaleNonce = "stale_nonce",
+        /// Its nonce belongs to no scheduled ping of this member and round.
+        UnknownNonce = "out_of_turn",
+        /// It cannot be decoded, or it contains an invalid address.
+        Malformed = "malformed",
+        /// It has no effect. For example, it belongs to an earlier term or a void ping, or its sender is not in the queue.
+        Dropped = "dropped",
+        /// The member has sent too many unsolicited messages in this round: close its stream.
+        Flood = "flood",
+    }
 }
 
 impl MessageResult {
-    /// The name in metrics.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Accepted => "kept",
-            Self::Noted => "noted",
-            Self::Late => "late",
-            Self::StaleNonce => "stale_nonce",
-            Self::UnknownNonce => "out_of_turn",
-            Self::Malformed => "malformed",
-            Self::Dropped => "dropped",
-            Self::Flood => "flood",
-        }
-    }
-
     const fn fact(self) -> u16 {
         match self {
             Self::StaleNonce => fact::STALE_NONCE,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use api::problem::Code;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::values::require_round_slot;
@@ -125,7 +126,7 @@ impl Library {
         require_replayable(slot)?;
         let admitted = policy::admit(&self.engine, slot, bytes, config, &self.limits).map_err(|findings| {
             let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
-            Failure { code: Some("not_admitted".into()), ..failure }
+            failure.with_code(Code::NotAdmitted)
         })?;
         self.lock().insert(admitted.digest, admitted.policy.clone());
         let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
@@ -153,11 +154,7 @@ impl Library {
             (Some(bytes), _) => bytes.to_vec(),
             (None, Some(api)) => {
                 fetch(api, &format!("/v1/history/components/{}", row.component)).map_err(|failure| {
-                    if failure.code.as_deref() == Some("unknown_policy") {
-                        unavailable(failure.message)
-                    } else {
-                        failure
-                    }
+                    if failure.has_code(Code::UnknownPolicy) { unavailable(failure.message) } else { failure }
                 })?
             }
             (None, None) => return Err(unavailable("its component is missing".into())),

@@ -1,5 +1,6 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
+use api::problem::Code;
 use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
 use commands::block_on;
 use commands::client::ApiClient;
@@ -36,7 +37,7 @@ pub fn dry_run(
     let can_ask_super = slot != Slot::Signing && !period.is_given();
     let mut history = match History::open(api, &period.filter()) {
         Ok(None) if can_ask_super => return Ok(DryRun::AskSuper),
-        Err(failure) if can_ask_super && failure.code.as_deref() == Some("unknown_route") => {
+        Err(failure) if can_ask_super && failure.has_code(Code::UnknownRoute) => {
             return Ok(DryRun::AskSuper);
         }
         history => history?.ok_or_else(no_rounds)?,

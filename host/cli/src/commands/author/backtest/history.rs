@@ -1,5 +1,6 @@
 //! Reads the history of a running super, one page at a time.
 
+use api::problem::Code;
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -46,8 +47,8 @@ impl History {
         let query: Vec<String> =
             bounds.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
         let bytes = match fetch(api, format!("/v1/history/start?{}", query.join("&")).trim_end_matches('?')) {
-            Err(failure) if failure.code.as_deref() == Some("unknown_round") => return Ok(None),
-            Err(failure) if failure.code.as_deref() == Some("unknown_route") => {
+            Err(failure) if failure.has_code(Code::UnknownRound) => return Ok(None),
+            Err(failure) if failure.has_code(Code::UnknownRoute) => {
                 let hint = Some("upgrade the super to this release".into());
                 return Err(Failure { message: "this super is too old to send its history".into(), hint, ..failure });
             }
@@ -122,7 +123,7 @@ pub fn fetch(api: &ApiClient, route: &str) -> Result<Vec<u8>, Failure> {
             Ok(())
         };
         match block_on(api.download(route, &mut append)) {
-            Err(failure) if failure.code.as_deref() == Some("busy") && attempts < ATTEMPTS => attempts += 1,
+            Err(failure) if failure.has_code(Code::Busy) && attempts < ATTEMPTS => attempts += 1,
             result => return result.map(|_| bytes),
         }
     }
