@@ -354,7 +354,7 @@ impl Events {
             reason: view::non_empty(&status.reason),
             earned: status.earned.0,
             wallet: status.wallet.0,
-            warning: report.warning.clone(),
+            warning: report.warning.as_ref().map(|warning| warning.text.clone()),
             earliest_return: report.until_ms,
             checks: report.checks.as_ref().map(|checks| view::MemberChecks::own(status.round, checks)),
         };

@@ -1,6 +1,7 @@
 //! The supers' checks of this follower's service, as its log, its API and its notifications report them.
 
-use api::notify::condition::is_new_warning;
+use std::collections::BTreeSet;
+
 use kernel::base::id::RoundId;
 use kernel::base::plain;
 use kernel::checks::result::CheckOutcome;
@@ -35,7 +36,7 @@ pub fn failure(checks: &OwnChecks) -> Option<String> {
 #[derive(Debug, Default)]
 pub struct CheckLog {
     /// The outcome, whether it was enforced, and the reasons.
-    last: Option<(CheckOutcome, bool, String)>,
+    last: Option<(CheckOutcome, bool, BTreeSet<u16>)>,
 }
 
 impl CheckLog {
@@ -60,14 +61,15 @@ impl CheckLog {
 
     /// A value that changes in each round, such as an age, is no news. Nor is a round in which no super checked.
     fn is_news(&mut self, checks: &OwnChecks) -> bool {
-        let (outcome, why) = (outcome(checks), reasons(checks));
-        let is_known = self.last.as_ref().is_some_and(|(last, was_enforced, last_why)| {
-            let is_same_failure = *was_enforced == checks.is_enforced && !is_new_warning(&why, Some(last_why));
+        let outcome = outcome(checks);
+        let codes: BTreeSet<u16> = checks.lines.iter().map(|line| line.reason).collect();
+        let is_known = self.last.as_ref().is_some_and(|(last, was_enforced, last_codes)| {
+            let is_same_failure = *was_enforced == checks.is_enforced && codes.is_subset(last_codes);
             *last == outcome && (outcome == CheckOutcome::Passed || is_same_failure)
         });
         let is_news = !is_known && !checks.lines.is_empty();
         if is_news {
-            self.last = Some((outcome, checks.is_enforced, why));
+            self.last = Some((outcome, checks.is_enforced, codes));
         }
         is_news
     }
@@ -80,10 +82,12 @@ pub mod tests {
 
     use super::*;
 
+    /// Texts of the same length stand for the same reason.
     pub fn enforced(lines: &[(CheckOutcome, &str)]) -> OwnChecks {
         let lines = lines.iter().zip(1..).map(|((outcome, text), number)| CheckLine {
             observer: format!("super-{number}"),
             outcome: *outcome,
+            reason: text.len() as u16,
             text: (*text).into(),
             duration_us: 0,
         });

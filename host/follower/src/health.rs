@@ -5,7 +5,6 @@
 
 mod runner;
 
-use api::notify::condition::is_new_warning;
 use api::view::HealthView;
 use config::{CommandLine, HealthConfig};
 use prometheus_client::metrics::counter::Counter;
@@ -59,7 +58,7 @@ pub(crate) async fn monitor(
 ) {
     tracing::info!(%command, "running the health command; connecting as soon as it passes");
     let mut runner = HealthRunner::new(command, config.timeout);
-    let (mut has_passed, mut logged_failure) = (false, None::<String>);
+    let (mut has_passed, mut logged_failure) = (false, None::<HealthFailure>);
     loop {
         let latest = match runner.run().await {
             Ok(data) => {
@@ -71,12 +70,10 @@ pub(crate) async fn monitor(
             }
             Err(failure) => {
                 failures.inc();
-                let why = failure.to_string();
-                // The command's output may contain a time or a count that changes with each run.
-                if is_new_warning(&why, logged_failure.as_deref()) {
+                if !logged_failure.as_ref().is_some_and(|logged| logged.is_like(&failure)) {
                     let effect = if has_passed { "answering no pings" } else { "not connecting" };
-                    tracing::warn!(why, "{effect} until the health command passes");
-                    logged_failure = Some(why);
+                    tracing::warn!(why = failure.to_string(), "{effect} until the health command passes");
+                    logged_failure = Some(failure.clone());
                 }
                 Health::Failing(failure)
             }

@@ -102,7 +102,10 @@ pub async fn run(
         // After a ban, the view still has the status from before it, so only a new status counts.
         if let Some(report) = view.status.as_ref().filter(|_| view.status != last_status) {
             (next.standing, next.reason) = (report.status.standing, Some(with_cause(&report.status.reason, &view)));
-            (next.until_ms, next.warning) = (report.until_ms, report.warning.clone());
+            (next.until_ms, next.warning) =
+                (report.until_ms, report.warning.as_ref().map(|warning| warning.text.clone()));
+            next.warning_causes =
+                report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
         }
         let mut has_contact = view.is_attached();
         let mut earliest_offline = offline_at.unwrap_or(now + OFFLINE_AFTER);

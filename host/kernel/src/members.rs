@@ -31,7 +31,7 @@ pub mod reliability;
 pub mod remove;
 pub mod status;
 mod table;
-pub(crate) mod warning;
+pub mod warning;
 pub mod welcome;
 
 pub use profile::SharedProfile;

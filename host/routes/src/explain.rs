@@ -147,7 +147,7 @@ pub fn explain(
         // In a suspect round, the supers may be the ones at fault.
         latest: latest.filter(|seen| *seen == Observation::Up || !state.meta.suspect),
         at_cause: stored.cause_grounds.as_ref().and_then(Observation::of),
-        cluster_warning: state.cluster_warning(&node),
+        cluster_warning: state.cluster_warning(&node).map(|warning| warning.text),
         is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
         has_points: member.hot.earned.0 > 0,
@@ -183,7 +183,7 @@ pub fn explain(
                 moves: views(&moves),
             }),
             now: Situation {
-                warning: warnings.text(state, &node),
+                warning: warnings.of(state, &node).map(|warning| warning.text),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
                 checks: latest_checks,
                 in_pool: (state.check_mode() != CheckMode::Off)

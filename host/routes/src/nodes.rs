@@ -51,7 +51,7 @@ pub async fn node(
         match state.members.get(&node) {
             Some(member) => Ok((
                 state.class_tag(&node),
-                NodeDetail::of(&node, member, &observation, warnings.text(state, &node), state),
+                NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state),
             )),
             None => other()
                 .map(|other| (None, NodeDetail::of_other(&node, other, &observation, state)))

@@ -172,7 +172,7 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
 
 fn check_line(observer: String, result: CheckResult, reasons: &[String]) -> CheckLine {
     let CheckResult { verdict, duration_us } = result;
-    CheckLine { observer, outcome: verdict.outcome, text: verdict.text(reasons), duration_us }
+    CheckLine { observer, outcome: verdict.outcome, reason: verdict.reason, text: verdict.text(reasons), duration_us }
 }
 
 fn super_name(state: &State, seat: Seat) -> String {

@@ -10,6 +10,7 @@ use api::view::name_of;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State;
 use kernel::members::Member;
+use kernel::members::warning::Warning;
 use kernel::policies::decide::LimitSettings;
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use tokio::sync::watch;
@@ -41,13 +42,13 @@ impl EarlyWarnings {
         Self { round, outlooks }
     }
 
-    /// All warnings for a member in one text; `None` if there are none.
+    /// All warnings for a member in one; `None` if there are none.
     #[must_use]
-    pub fn text(&self, state: &State, node: &NodeId) -> Option<String> {
+    pub fn of(&self, state: &State, node: &NodeId) -> Option<Warning> {
         // The state may be a round ahead, in which the member has answered.
         let is_missing = state.members.get(node).is_some_and(|member| state.is_missing(member));
         let early = self.outlooks.get(node).filter(|_| is_missing).and_then(Outlook::warning);
-        early.into_iter().chain(state.cluster_warning(node)).reduce(|first, second| format!("{first}; {second}"))
+        Warning::join([early, state.cluster_warning(node)])
     }
 }
 
@@ -110,7 +111,7 @@ pub async fn run(
                 (state.meta.settled_ms, news.collect::<Vec<_>>())
             });
             for (node, name, outlook) in news {
-                let text = outlook.warning().unwrap_or_default();
+                let text = outlook.warning().map(|warning| warning.text).unwrap_or_default();
                 events.publish_warning(now_ms, warnings.round, node, name.as_deref(), &text);
             }
             (warnings.round, announced)

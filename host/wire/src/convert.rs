@@ -11,6 +11,7 @@ use kernel::base::units::Points;
 use kernel::machine::outcome::MemberStatus;
 use kernel::members::admission::AdmissionError;
 use kernel::members::owner::maintenance::Window;
+use kernel::members::warning::{Warning, WarningCause};
 use kernel::members::{HelloRejection, is_printable};
 use kernel::round::Presence;
 
@@ -341,7 +342,9 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         wallet: Points(own.wallet),
         until: own.until_round.map(RoundId),
     };
-    let warning = own.warning.map(check_super_text).transpose()?;
+    let causes =
+        WarningCause::ALL.into_iter().filter(|cause| own.warning_causes.iter().any(|name| name == cause.name()));
+    let warning = own.warning.map(check_super_text).transpose()?.map(|text| Warning { text, causes: causes.collect() });
     Ok(FollowerStatus {
         status,
         until_ms: own.until_ms,
@@ -366,7 +369,8 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         wallet: own.status.wallet.0,
         until_round: own.status.until.map(|round| round.0),
         until_ms: own.until_ms,
-        warning: own.warning.as_deref().map(sanitize_text),
+        warning: own.warning.as_ref().map(|warning| sanitize_text(&warning.text)),
+        warning_causes: own.warning.iter().flat_map(|warning| &warning.causes).map(ToString::to_string).collect(),
         checks: own.checks.map(checks::write_own),
         maintenance: own.maintenance.map(|Window { start_ms, end_ms }| pb::MaintenanceWindow { start_ms, end_ms }),
     }

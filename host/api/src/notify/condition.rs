@@ -1,10 +1,12 @@
 //! The condition of one node, as its owner needs to know it. Comparing two conditions gives the notifications, so a
 //! sender that missed events still reports the result, and reports nothing twice.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use config::text::format_duration;
 use kernel::base::standing::Standing;
+use kernel::members::warning::WarningCause;
 use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +28,11 @@ pub struct Condition {
     pub until_ms: Option<u64>,
     /// A problem that the owner should act on.
     pub warning: Option<String>,
+    /// The names of what that warning is about; empty if an older release sent or stored it.
+    #[serde(default)]
+    pub warning_causes: Vec<Cow<'static, str>>,
+    /// The code of the reason, if the warning is only that a check failed.
+    check_reason: Option<u16>,
     /// Set while the node is offline, with what is known about the cause.
     pub offline: Option<String>,
     /// The answer to its last objection.
@@ -92,11 +99,15 @@ impl Condition {
                 text: objection.answer.clone()?,
             })
         });
+        let check = node.check.as_ref().filter(|check| detail.warning.is_none() && check.warning().is_some());
+        let check_cause = check.map(|_| WarningCause::FailedCheck.name().into());
         Some(Self {
             standing,
             reason: detail.reason.clone(),
             until_ms: detail.earliest_return,
-            warning: detail.warning.clone().or_else(|| node.check.as_ref()?.warning()),
+            warning: detail.warning.clone().or_else(|| check?.warning()),
+            warning_causes: detail.warning_causes.iter().cloned().chain(check_cause).collect(),
+            check_reason: check.and_then(|check| check.reason_code),
             offline,
             answer,
             payout_address: node.payout_address.clone(),
@@ -137,20 +148,19 @@ impl Condition {
         if self.standing != before.standing {
             all.push(subject.standing(self.standing, self.reason.as_deref(), self.until_ms));
         }
-        if let Some(warning) = self.warning.as_ref().filter(|text| is_new_warning(text, before.warning.as_deref())) {
+        if let Some(warning) = self.warning.as_ref().filter(|_| self.has_new_warning(before)) {
             all.push(subject.warning(warning));
         }
         all
     }
-}
 
-/// Whether a warning reports another problem than the one before it. A countdown changes its numbers and units in
-/// each round, and must not cause a notification each time.
-pub fn is_new_warning(warning: &str, before: Option<&str>) -> bool {
-    let Some(before) = before else { return true };
-    // Units are short words, and the first letters of a noun are the same in its plural.
-    let mut stems = warning.split(|c: char| !c.is_ascii_alphabetic()).filter_map(|word| word.get(..4));
-    stems.any(|stem| !before.contains(stem))
+    /// Whether the warning is about another problem than the one before it. A countdown changes its text in each round,
+    /// and must not cause a notification each time.
+    fn has_new_warning(&self, before: &Self) -> bool {
+        let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
+        let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
+        before.warning.is_none() || has_new_cause && !before.warning_causes.is_empty() || has_new_reason
+    }
 }
 
 #[cfg(test)]
@@ -158,6 +168,22 @@ mod tests {
     use kernel::base::id::NodeId;
 
     use super::*;
+
+    #[test]
+    fn a_warning_is_new_only_with_a_new_cause() {
+        let warned = |text: &str, causes: &[&'static str]| Condition {
+            warning: Some(text.into()),
+            warning_causes: causes.iter().map(|cause| (*cause).into()).collect(),
+            ..Condition::default()
+        };
+        let first = warned("suspended in about 10 s and banned in about 1 min", &["suspension", "ban"]);
+        assert!(first.has_new_warning(&Condition::default()));
+        assert!(!warned("banned in about 500 ms", &["ban"]).has_new_warning(&first));
+        assert!(warned("banned in about 500 ms; update the node", &["ban", "outdated"]).has_new_warning(&first));
+        assert!(!first.has_new_warning(&warned("stored by an older release", &[])));
+        let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
+        assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
+    }
 
     #[test]
     fn each_change_of_the_payout_address_is_reported_but_not_the_first_reading() {

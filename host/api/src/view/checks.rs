@@ -75,6 +75,7 @@ impl From<&CheckLine> for CheckView {
         Self {
             observer: line.observer.clone(),
             outcome: line.outcome.name().into(),
+            reason_code: Some(line.reason).filter(|code| *code != 0),
             text: non_empty(&line.text),
             duration_us: Some(line.duration_us).filter(|us| *us > 0),
             ..Self::default()

@@ -7,6 +7,7 @@ use kernel::base::id::{NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::machine::state::State;
 use kernel::members::admission::AdmissionError;
+use kernel::members::warning::Warning;
 use kernel::members::{Member, QueueState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -336,6 +337,11 @@ pub struct NodeDetail {
     pub wallet: i64,
     /// A problem that needs attention, such as a ban that comes if the node stays away; null if there is none.
     pub warning: Option<String>,
+    /// What the warning is about: `suspension`, `ban`, `hold`, `failed_check`, `outdated` or `unpaid`. Unlike its text,
+    /// these stay the same during a countdown.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warning_causes: Vec<Cow<'static, str>>,
     /// `ip:port` of another machine that was rejected for using the same key; `hidden` if the client may not see
     /// addresses. Otherwise null.
     pub same_key: Option<String>,
@@ -370,7 +376,7 @@ impl NodeDetail {
         node: &NodeId,
         member: &Member,
         observation: &NodeObservation,
-        warning: Option<String>,
+        warning: Option<Warning>,
         state: &State,
     ) -> Self {
         let (profile, hot) = (&member.profile, &member.hot);
@@ -401,7 +407,12 @@ impl NodeDetail {
             next_owner_key_sequence: member.owner_key().map(|_| member.sequence(true).next()),
             earned: Some(hot.earned.0),
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
-            warning,
+            warning_causes: warning
+                .iter()
+                .flat_map(|warning| &warning.causes)
+                .map(|cause| cause.name().into())
+                .collect(),
+            warning: warning.map(|warning| warning.text),
             same_key: observation
                 .same_key
                 .clone()
@@ -439,6 +450,7 @@ impl NodeDetail {
             earned: None,
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning: None,
+            warning_causes: Vec::new(),
             same_key: None,
             last_up_round: None,
             age_rounds: None,

@@ -39,6 +39,19 @@ pub enum HealthFailure {
     TimedOut { limit_ms: u64 },
 }
 
+impl HealthFailure {
+    /// Whether this is the same failure. The command's output may contain a time or a count that changes with each run.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let without_digits = |line: &str| line.replace(|c: char| c.is_ascii_digit(), "");
+        match (self, other) {
+            (Self::Ended { status, last_line }, Self::Ended { status: other_status, last_line: other_line }) => {
+                status == other_status && without_digits(last_line) == without_digits(other_line)
+            }
+            _ => self == other,
+        }
+    }
+}
+
 fn describe_end(status: ExitStatus, last_line: &str) -> String {
     let end = match status.code() {
         Some(code) => format!("exited with code {code}"),

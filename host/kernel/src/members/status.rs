@@ -10,6 +10,7 @@ use crate::checks::result::CheckOutcome;
 use crate::machine::outcome::MemberStatus;
 use crate::machine::state::State;
 use crate::members::owner::maintenance::Window;
+use crate::members::warning::Warning;
 use crate::members::{HelloRejection, QueueState};
 use crate::round::Presence;
 use crate::settlement::ban::Ban;
@@ -23,7 +24,7 @@ pub struct FollowerStatus {
     /// end.
     pub until_ms: Option<u64>,
     /// A warning, for example of an approaching suspension.
-    pub warning: Option<String>,
+    pub warning: Option<Warning>,
     /// The checks of its service in that round; `None` while checks are off.
     pub checks: Option<OwnChecks>,
     /// Its active or next maintenance window.
@@ -57,6 +58,8 @@ pub struct CheckLine {
     /// The super's name.
     pub observer: String,
     pub outcome: CheckOutcome,
+    /// The code of the reason; 0 = none, or the super runs an older release.
+    pub reason: u16,
     /// The reason with value and limit; may be empty.
     pub text: String,
     /// Duration of the exchange, µs; 0 = none.

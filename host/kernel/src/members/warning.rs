@@ -1,4 +1,4 @@
-//! Warnings that a member receives with its standing: its version will be rejected, or the cluster pays nobody.
+//! Warnings that a member receives with its standing.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,23 +8,67 @@ use crate::base::id::NodeId;
 use crate::machine::state::State;
 use crate::policies::decide::Slot;
 
+crate::named_enum! {
+    /// The subject of a warning. Its text changes with each round of a countdown, and its causes do not.
+    pub enum WarningCause {
+        /// The member will be suspended if it stays down.
+        Suspension = "suspension",
+        /// The member will be banned if it stays down.
+        Ban = "ban",
+        /// A guardrail holds a move that the ban policy wants.
+        Hold = "hold",
+        FailedCheck = "failed_check",
+        /// The member's protocol version will be rejected.
+        Outdated = "outdated",
+        /// The cluster pays nobody.
+        Unpaid = "unpaid",
+        /// Another machine connects with the member's key.
+        DuplicateKey = "duplicate_key",
+    }
+}
+
+/// One or more problems that the owner of a member should act on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    pub text: String,
+    /// Empty if the super runs an older release.
+    pub causes: Vec<WarningCause>,
+}
+
+impl Warning {
+    pub fn new(cause: WarningCause, text: String) -> Self {
+        Self { text, causes: Vec::from([cause]) }
+    }
+
+    /// All these warnings in one; `None` if there are none.
+    pub fn join(warnings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        warnings.into_iter().flatten().reduce(|first, second| Self {
+            text: format!("{}; {}", first.text, second.text),
+            causes: [first.causes, second.causes].concat(),
+        })
+    }
+}
+
 impl State {
-    /// The warnings for a member; `None` if there are none. The text does not change from round to round.
+    /// Warns a member that its version will be rejected, or that the cluster pays nobody. The text does not change from round to round.
     #[must_use]
-    pub fn cluster_warning(&self, node: &NodeId) -> Option<String> {
+    pub fn cluster_warning(&self, node: &NodeId) -> Option<Warning> {
         let member = self.members.get(node)?;
         let version = member.profile.version;
         let outdated = self.meta.versions_next.as_ref().filter(|(_, versions)| !versions.accepts(version));
         let outdated = outdated.map(|(round, versions)| {
-            format!("from round {round} on, the cluster accepts only protocol versions {versions}, but this node speaks {version}; update the node")
+            let text = format!("from round {round} on, the cluster accepts only protocol versions {versions}, but this node speaks {version}; update the node");
+Warning::new(WarningCause::Outdated, text)
         });
         let unpaid =
             self.slot(Slot::Reward).row.limiting_setting.as_ref().filter(|_| member.hot.queue_state.is_queued());
         let unpaid = unpaid.map(|setting| {
-            format!("members are not paid at present, because the reward policy exceeds the cluster setting {setting}")
+            let text = format!(
+                "members are not paid at present, because the reward policy exceeds the cluster setting {setting}"
+            );
+            Warning::new(WarningCause::Unpaid, text)
         });
-        let warnings: Vec<String> = outdated.into_iter().chain(unpaid).collect();
-        Some(warnings.join("; ")).filter(|text| !text.is_empty())
+        Warning::join([outdated, unpaid])
     }
 }
 
@@ -51,11 +95,11 @@ mod tests {
         };
         let (before, while_it_applies) = set(&mut world, "guardrails.points_member", "0");
         assert_eq!(before, None);
-        assert!(while_it_applies.unwrap().contains("exceeds the cluster setting guardrails.points_member"));
+        assert!(while_it_applies.unwrap().text.contains("exceeds the cluster setting guardrails.points_member"));
         assert_eq!(set(&mut world, "guardrails.points_member", "1000").1, None);
         let (before, _) = set(&mut world, "accept_versions", ">=0.2, <0.3");
         assert_eq!(
-            before.unwrap(),
+            before.unwrap().text,
             "from round 9 on, the cluster accepts only protocol versions >=0.2, <0.3, but this node speaks 0.1; update the node"
         );
     }

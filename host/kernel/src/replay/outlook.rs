@@ -14,6 +14,7 @@ use crate::base::id::{Digest, NodeId};
 use crate::base::standing::Standing;
 use crate::machine::outcome::RoundRecord;
 use crate::machine::state::State;
+use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
 use crate::operator::preview::format_duration;
 use crate::policies::decide::{Policy, Slot};
@@ -57,11 +58,13 @@ pub struct Outlook {
 impl Outlook {
     /// The early warning for a member that is missing; `None` if the policy will neither suspend nor ban it.
     #[must_use]
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<Warning> {
         let exclusions = self.thresholds.iter().filter(|threshold| threshold.standing.is_excluded());
         let last = exclusions.clone().next_back();
-        let steps: Vec<String> =
-            exclusions.map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms))).collect();
+        let steps: Vec<String> = exclusions
+            .clone()
+            .map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms)))
+            .collect();
         let condition = if self.fails_check { "if that goes on" } else { "if it stays away" };
         let steps = last.map(|_| format!("{condition} it is {}", steps.join(" and ")));
         let hold = match self.lasting_hold() {
@@ -77,12 +80,17 @@ impl Outlook {
             self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
         };
         let misses = last.filter(counts_misses).map(|last| format!("{} of {} misses", self.strikes, last.strikes));
-        Some(match (misses, self.fails_check) {
+        let text = match (misses, self.fails_check) {
             (Some(misses), true) => format!("its service fails the check: {misses}; {future}"),
             (Some(misses), false) => format!("{misses}; {future}"),
             (None, true) => format!("its service fails the check; {future}"),
             (None, false) => format!("the node is missing; {future}"),
-        })
+        };
+        let cause = |step: &Threshold| {
+            if step.standing == Standing::Banned { WarningCause::Ban } else { WarningCause::Suspension }
+        };
+        let others = [self.held.map(|_| WarningCause::Hold), self.fails_check.then_some(WarningCause::FailedCheck)];
+        Some(Warning { text, causes: exclusions.map(cause).chain(others.into_iter().flatten()).collect() })
     }
 
     /// The held standing, if the member does not reach it within the outlook.

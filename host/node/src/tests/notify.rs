@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::notify::condition::{Condition, is_new_warning};
+use api::notify::condition::Condition;
 use api::notify::*;
 use api::view::{NodeDetail, NodeView};
 use follower::role::messages::explain_rejection;
@@ -51,14 +51,6 @@ fn a_silent_node_is_reported_once_unless_it_is_in_maintenance_or_retired() {
     assert_eq!(update("presence", json!("up")), [Kind::Online, Kind::Recovered]);
     assert_eq!(update("retired", json!(true)), [Kind::Retired]);
     assert_eq!(update("retired", json!(true)), []);
-}
-
-#[test]
-fn a_countdown_is_one_warning() {
-    let first = "1 miss; if it stays away it is banned in about 1 min 10 s";
-    assert!(is_new_warning(first, None));
-    assert!(!is_new_warning("3 misses; if it stays away it is banned in about 500 ms", Some(first)));
-    assert!(is_new_warning(&format!("update the node; {first}"), Some("update the node")));
 }
 
 fn unreachable() -> FollowerView {

@@ -9,6 +9,7 @@ use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::machine::state::State;
 use kernel::members::HelloRejection;
+use kernel::members::warning::{Warning, WarningCause};
 use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 
@@ -78,10 +79,11 @@ impl Supernode {
                 StreamAction::SendStatus(mut status) => {
                     self.send_changed_welcome(node, welcome.as_ref());
                     if let Some(from) = self.followers.same_key(node, now_us) {
-                        status.warning = Some(format!(
+                        let text = format!(
                             "another machine connects from {from} with the same key and is rejected: give it a key of \
                              its own"
-                        ));
+                        );
+                        status.warning = Some(Warning::new(WarningCause::DuplicateKey, text));
                     }
                     let _sent = self.followers.send_status(node, *status);
                 }
@@ -164,6 +166,6 @@ fn stream_action(
     if warnings.round < state.meta.settled && state.members.get(node).is_some_and(|member| state.is_missing(member)) {
         return StreamAction::AwaitWarning;
     }
-    let (warning, checks) = (warnings.text(state, node), own_checks(state, checked, node));
+    let (warning, checks) = (warnings.of(state, node), own_checks(state, checked, node));
     StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, ..status }))
 }

@@ -45,6 +45,7 @@ pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
     Ok(CheckLine {
         observer: Plain.check(line.observer, NAME_BYTES, "a super's name that is too long or not printable")?,
         outcome,
+        reason: line.reason.try_into().map_err(|_| Malformed("a code of a reason that is too large"))?,
         text: Plain.check(line.text, TEXT_BYTES, "a check's text that is too long or not printable")?,
         duration_us: line.duration_us,
     })
@@ -60,6 +61,7 @@ pub fn write_line(line: CheckLine) -> pb::CheckLine {
     pb::CheckLine {
         observer: Plain.sanitize(&line.observer, NAME_BYTES),
         outcome: outcome.into(),
+        reason: line.reason.into(),
         text: Plain.sanitize(&line.text, TEXT_BYTES),
         duration_us: line.duration_us,
     }

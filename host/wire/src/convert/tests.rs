@@ -134,8 +134,10 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
     ];
     let numbers = any::<(u64, i64, i64, Option<u64>, Option<u64>)>();
     let outcome = prop_oneof![Just(CheckOutcome::Passed), Just(CheckOutcome::Failed), Just(CheckOutcome::Unknown)];
-    let line = ("[ -~]{0,64}", outcome, "[ -~]{0,256}", any::<u32>())
-        .prop_map(|(observer, outcome, text, duration_us)| CheckLine { observer, outcome, text, duration_us });
+    let line =
+        ("[ -~]{0,64}", outcome, "[ -~]{0,256}", any::<u32>()).prop_map(|(observer, outcome, text, duration_us)| {
+            CheckLine { observer, outcome, reason: duration_us as u16, text, duration_us }
+        });
     let checks = (any::<bool>(), proptest::collection::vec(line, 0..=SUPERS))
         .prop_map(|(is_enforced, lines)| OwnChecks { is_enforced, lines });
     (presence, standing, numbers, a_text(), option::of(a_text()), option::of(checks)).prop_map(

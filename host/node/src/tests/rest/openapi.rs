@@ -340,6 +340,7 @@ async fn the_data_of_every_event_matches_its_schema() {
         until: None,
     };
     let line = CheckLine {
+        reason: 1,
         observer: "super-1".into(),
         outcome: CheckOutcome::Failed,
         text: "answered 404".into(),
