@@ -3,7 +3,7 @@
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
-//! - [`events`] has the event stream and its buffer.
+//! - [`events`] has the data of events.
 //! - [`notify`] has the notifications that hooks receive.
 //! - [`envelope`], [`header`] and [`directory`] are the documents that are signed.
 //!
@@ -25,7 +25,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-pub mod announced_policies;
 pub mod directory;
 pub mod envelope;
 pub mod events;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-use api::events::Events;
 use config::Storage;
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
@@ -15,6 +14,7 @@ use net::listen::Gate;
 use net::tasks::infallible;
 use net::{announce, tls};
 use prometheus_client::metrics::counter::Counter;
+use rest::bus::Events;
 use server::{Base, Node, Starting, bind};
 use tokio::sync::watch;
 

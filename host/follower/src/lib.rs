@@ -19,6 +19,7 @@
 )]
 #![forbid(unsafe_code)]
 
+pub mod announced_policies;
 mod checks;
 pub mod health;
 mod incident;

@@ -20,6 +20,7 @@ use rest::records::RecordReader;
 use rest::{Answer, App, Part, Routes};
 use tokio::sync::watch;
 
+use crate::announced_policies::KnownPolicies;
 use crate::checks;
 use crate::metrics::FollowerMetrics;
 use crate::role::{FollowerView, RejectionInfo};
@@ -99,7 +100,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         warning: last_status.and_then(|last| last.warning.clone()),
         earliest_return: last_status.and_then(|last| last.until_ms),
         presence: last_status.and_then(|last| last.status.presence.name()).map(Into::into),
-        rules: follower.policies.as_ref().map(view::RulesView::of),
+        rules: follower.policies.as_ref().map(KnownPolicies::view),
         connected_to: connected_supers(&follower),
         refused: follower.refused.as_ref().map(|refused| refusal_problem(refused).view(None)),
         retry_ms: follower.refused.as_ref().map(|refused| refused.retry_ms),

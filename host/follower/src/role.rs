@@ -17,7 +17,6 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex};
 
-use api::events::Events;
 use api::view::IncidentView;
 use config::PeerAddress;
 use futures_util::future::try_join_all;
@@ -29,6 +28,7 @@ use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
 use net::platform::Platform;
+use rest::bus::Events;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -48,7 +48,7 @@ mod super_stream;
 mod transport;
 mod waits;
 
-use api::announced_policies::KnownPolicies;
+use crate::announced_policies::KnownPolicies;
 pub(crate) use backoff::MAX_SPREAD_MS;
 pub use discovery::discover_supers;
 use net::dial;

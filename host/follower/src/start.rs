@@ -5,7 +5,6 @@ mod storing;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
-use api::events::Events;
 use config::{Role, Storage};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
@@ -13,6 +12,7 @@ use net::joining::applicant::token_file;
 use net::known_peers::KnownPeers;
 use net::platform;
 use net::tasks::{infallible, run_until};
+use rest::bus::Events;
 use server::{Base, Node, Starting};
 use store::Disk;
 use storing::start_records;

@@ -1,8 +1,8 @@
 //! The events of stored records.
 
-use api::events::Events;
 use kernel::records::certificate::Verdict;
 use net::cluster_time::system_time_ms;
+use rest::bus::Events;
 use tokio_util::sync::CancellationToken;
 
 use crate::feed::NewBatches;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use api::directory::Directory;
-use api::events::Events;
 use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
 use kernel::base::id::ClusterId;
 use net::tasks::{Tasks, infallible};
+use rest::bus::Events;
 use rest::capacity::blocking;
 use rest::metrics::Series;
 use store::Records;

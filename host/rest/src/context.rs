@@ -4,8 +4,8 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::bus::Events;
 use api::directory::Directory;
-use api::events::Events;
 use api::problem::{Code, Problem};
 use api::view::{Check, Status};
 use axum::response::Response;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::App;
-use api::events::{EventId, EventKind, Gap, LaggedEvent, Start, Subscription, Update};
+use crate::bus::{EventId, Gap, Start, Subscription, Update};
+use api::events::{EventKind, LaggedEvent};
 use api::kinds::LAGGED;
 use api::problem::{Code, Problem};
 use api::view::to_json;
@@ -165,7 +166,7 @@ struct Disconnected;
 
 #[cfg(test)]
 mod tests {
-    use api::events::Events;
+    use crate::bus::Events;
     use axum::body::to_bytes;
     use tokio::sync::Semaphore;
     use tokio_stream::StreamExt as _;

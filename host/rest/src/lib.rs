@@ -26,6 +26,7 @@
 pub mod access;
 pub mod admin_socket;
 mod app;
+pub mod bus;
 pub mod capacity;
 mod compression;
 mod console;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use api::events::Events;
 use api::notify::Sink;
 use config::{Config, Storage};
 use net::keys::{self, NodeKey};
@@ -14,6 +13,7 @@ use net::listen::http::serve_https;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible};
+use rest::bus::Events;
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
 use rest::{Context, Part};

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::events::Events;
 use api::view::name_of;
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::state::State;
@@ -13,6 +12,7 @@ use kernel::members::Member;
 use kernel::members::warning::Warning;
 use kernel::policies::decide::LimitSettings;
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
+use rest::bus::Events;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

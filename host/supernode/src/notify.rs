@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::events::{Event, EventKind, Start, Subscription, Update, WarningEvent};
+use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
 use api::notify::{Kind, Notification, Sink, Subject};
 use api::view::{Alert, AlertCode, MoveView, OwnerEvent};
@@ -23,6 +23,7 @@ use net::json_file::JsonFile;
 use net::tasks::Tasks;
 use open_alerts::{Leader, OpenAlert, OpenAlerts};
 use rest::Context;
+use rest::bus::{Event, Start, Subscription, Update};
 use serde::de::DeserializeOwned;
 use tokio::time::MissedTickBehavior;
 

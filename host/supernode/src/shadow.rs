@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use api::events::Events;
 use api::view::ShadowStatus;
 use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::machine::command::{Command, Settle};
@@ -23,6 +22,7 @@ use kernel::policies::decide::{LimitSettings, Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
 use kernel::replay::shadow::{RoundDifference, Shadow};
 use policy::PreparedPolicy;
+use rest::bus::Events;
 use store::{Store, StoreError};
 use tokio_util::sync::CancellationToken;
 

@@ -9,7 +9,6 @@ mod replica;
 
 use std::sync::Arc;
 
-use api::events::Events;
 use cluster_events::publish_cluster_events;
 use finish::Startup;
 use net::announce::{self, AnnouncedNodes};
@@ -18,6 +17,7 @@ use net::tasks::infallible;
 use policy::Compiler;
 use replica::Replica;
 use rest::Context;
+use rest::bus::Events;
 use server::{Base, Node, Starting, bind};
 use tokio::sync::watch;
 use wire::records::NodeInfo;

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use api::events::Events;
 use config::{PeerAddress, Storage};
 use kernel::base::id::{ClusterId, RoundId};
 use kernel::supers::permits::TrustedRole;
@@ -26,6 +25,7 @@ use records::retention::RetentionLimits;
 use records::submit::Ingress;
 use records::sync::RecordSync;
 use records::{RecordsPart, recovery};
+use rest::bus::Events;
 use server::{Base, Node, Starting, bind};
 use store::{Disk, Records};
 use tokio::net::TcpListener;

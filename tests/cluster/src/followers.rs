@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use api::events::Events;
 use config::PeerAddress;
 use follower::metrics::FollowerMetrics;
 use follower::role::{FollowerFaults, FollowerSettings, FollowerView, discover_supers, run};
@@ -13,6 +12,7 @@ use net::directory_cache::DirectoryCache;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
+use rest::bus::Events;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

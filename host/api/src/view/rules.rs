@@ -2,13 +2,8 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::decide::Slot;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use wire::message::{PolicyName, ScheduledKind};
-
-use super::non_empty;
-use crate::announced_policies::{KnownPolicies, KnownSlot, ScheduledChange};
 
 /// The active and the scheduled policies; null for a slot about which the node has received nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -61,48 +56,4 @@ pub struct ComingRule {
     /// `scheduled` by an operator, `returned` automatically after the active policy failed too often, or an operator's
     /// `emergency`. Null if this release does not know the reason.
     pub kind: Option<Cow<'static, str>>,
-}
-
-impl RulesView {
-    /// Converts the policies that a follower knows.
-    #[must_use]
-    pub fn of(known: &KnownPolicies) -> Self {
-        let slot = |slot| known.slot(slot).map(SlotRules::of);
-        Self {
-            reward: slot(Slot::Reward),
-            ban: slot(Slot::Ban),
-            signing: slot(Slot::Signing),
-            check: slot(Slot::Check),
-        }
-    }
-}
-
-impl SlotRules {
-    fn of(slot: &KnownSlot) -> Self {
-        Self { active: slot.active.as_ref().map(RuleView::of), scheduled: slot.change.as_ref().map(ComingRule::of) }
-    }
-}
-
-impl RuleView {
-    fn of(policy: &PolicyName) -> Self {
-        Self { digest: policy.digest.to_string(), name: non_empty(&policy.name), version: non_empty(&policy.version) }
-    }
-}
-
-impl ComingRule {
-    fn of(change: &ScheduledChange) -> Self {
-        let ScheduledChange { scheduled, notice } = change;
-        let rule = scheduled.policy.as_ref().map(RuleView::of);
-        let (digest, name, version) =
-            rule.map_or((None, None, None), |rule| (Some(rule.digest), rule.name, rule.version));
-        Self {
-            digest,
-            name,
-            version,
-            round: scheduled.round.0,
-            notice_rounds: notice.rounds,
-            notice_ms: notice.ms,
-            kind: scheduled.kind.map(ScheduledKind::name).map(Into::into),
-        }
-    }
 }

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use api::announced_policies::KnownPolicies;
+use crate::announced_policies::KnownPolicies;
+use api::events::EventKind;
 use config::PeerAddress;
 use config::text::format_duration;
 use kernel::base::id::{ClusterId, Genesis};
@@ -72,7 +73,8 @@ impl SharedState {
         let changes = policies.update(received, interval_ms);
         self.view.send_modify(|view| view.policies = Some(policies.clone()));
         for change in changes {
-            self.settings.events.publish_policy_change(self.time_ms(), &change);
+            let event = change.event(self.time_ms());
+            self.settings.events.publish(EventKind::Policy, event.time_ms, event);
             let (slot, round) = (change.slot.name(), change.round.map(|round| round.0));
             tracing::info!(slot, round, what = change.name(), "{}", messages::describe_policy_change(&change));
         }

@@ -1,6 +1,6 @@
 //! Texts about a follower, for its log and its status.
 
-use api::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
+use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
 use api::notify::after_standing;
 use config::text::{format_duration, rounds};
 use jiff::Timestamp;

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::bail;
-use api::events::Events;
 use config::{Config, PeerAddress};
 use futures_util::future::BoxFuture;
 use net::dial::Dialer;
 use net::directory_cache::DirectoryCache;
 use net::platform::Platform;
+use rest::bus::Events;
 use server::PermanentFailure;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api::events::Events;
 use config::PeerAddress;
 use follower::health::{Health, HealthFailure};
 use follower::metrics::FollowerMetrics;
@@ -23,6 +22,7 @@ use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::listen::Limits;
 use net::network_faults::NetworkFaults;
+use rest::bus::Events;
 use supernode::mailbox::FollowerEvent;
 use tokio::net::TcpListener;
 use tokio::sync::watch;

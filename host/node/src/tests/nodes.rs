@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::events::{EventKind, Start, Update};
+use api::events::EventKind;
 use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, SourceLocation};
 use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
@@ -21,6 +21,7 @@ use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
 use net::tasks::infallible;
+use rest::bus::{Start, Update};
 use serde_json::{Value, json};
 use server::Node;
 use supernode::SuperPart;

@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, Mutex};
 
-use api::events::Events;
 use api::notify::condition::Condition;
 use api::view::{NodeDetail, NodeObservation};
 use kernel::machine::command::{Command, Leave, Operation};
 use kernel::machine::settings::Settings;
 use kernel::members::owner::OwnerAction;
+use rest::bus::Events;
 
 use super::*;
 use crate::test_cluster::TestCluster;

@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
-use api::events::Events;
 use kernel::base::id::{Digest, LogIndex, NodeId};
 use kernel::machine::command::Command;
 use kernel::machine::outcome::{ClusterEvent, Rejection};
@@ -20,6 +19,7 @@ use kernel::policies::decide::Slot;
 use kernel::records::collector::{CollectorStep, Collectors};
 use kernel::records::order::Batch;
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected, Validators};
+use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;

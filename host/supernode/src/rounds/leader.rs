@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use api::events::Events;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::machine::command::{Command, RaiseLevel, Settle};
 use kernel::machine::divergence::Comparison;
@@ -26,6 +25,7 @@ use kernel::round::merge::PartialError;
 use kernel::round::opening::needed_policies;
 use kernel::time::clock::Stamp;
 use policy::PreparedPolicy;
+use rest::bus::Events;
 use tokio::sync::oneshot;
 
 use crate::alerts::divergence::{DISPUTE_HINT, DISPUTE_SUMMARY};

@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use api::events::Events;
 use futures_util::StreamExt as _;
 use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::checks::service::Service;
@@ -31,6 +30,7 @@ use kernel::round::walk::{Carry, PingOut, Timing};
 use net::keys::NodeKey;
 use net::listen::Gate;
 use net::tasks::Tasks;
+use rest::bus::Events;
 use tokio::sync::{mpsc, watch};
 use wire::message::Ping;
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use api::events::Events;
 use api::view::cause_names;
 use config::text::capture_hint;
 use kernel::base::id::Digest;
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;
 use kernel::round::cause;
+use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::bail;
-use api::events::Events;
 use config::Config;
 use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use net::tasks::Tasks;
 use rest::Context;
+use rest::bus::Events;
 use server::{Base, Node};
 
 use super::addresses;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result};
-use api::events::Events;
 use config::PeerAddress;
 use follower::role::{FollowerView, run as run_follower};
 use kernel::checks::service::Service;
 use net::keys::NodeKey;
+use rest::bus::Events;
 use test_cluster::followers::follower_settings;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;

@@ -1,6 +1,6 @@
 //! The type of each kind of event of `GET /v1/events`.
 //!
-//! [`Events`](api::events::Events) creates the events. A test compares each kind with the types of this file.
+//! [`Events`](rest::bus::Events) creates the events. A test compares each kind with the types of this file.
 #![allow(dead_code, reason = "these types only describe the form of events")]
 
 use api::events::{

@@ -1,8 +1,8 @@
 //! Tests how a follower learns of active, scheduled and cancelled policies.
 
-use api::events::Subscription;
 use follower::FollowerPart;
 use kernel::machine::command::Operation;
+use rest::bus::Subscription;
 use serde_json::Value;
 
 use super::*;

@@ -1,7 +1,8 @@
-use api::events::{EventKind, STORED_EVENTS};
+use api::events::EventKind;
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
+use rest::bus::STORED_EVENTS;
 use serde_json::Value;
 use tower::ServiceExt as _;
 

@@ -1,12 +1,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use api::announced_policies::{PolicyChange, PolicyChangeKind};
 use api::events::EventKind;
 use api::header::Header;
 use api::payload::{ClaimPayload, PayloadKind, TransferPayload};
 use axum::body::Body;
 use axum::http::Request;
+use follower::announced_policies::{PolicyChange, PolicyChangeKind};
 use kernel::base::id::{Digest, RoundId, Term};
 use kernel::base::standing::Standing;
 use kernel::base::units::Points;
@@ -349,7 +349,11 @@ async fn the_data_of_every_event_matches_its_schema() {
     let checks = Some(OwnChecks { is_enforced: true, lines: vec![line] });
     rig.events.publish_status(5, &FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None });
     let kind = PolicyChangeKind::Cancelled;
-    rig.events.publish_policy_change(5, &PolicyChange { slot: Slot::Ban, policy: None, round: None, kind });
+    rig.events.publish(
+        EventKind::Policy,
+        5,
+        PolicyChange { slot: Slot::Ban, policy: None, round: None, kind }.event(5),
+    );
 
     let api = api_description();
     let mut kinds = BTreeSet::new();

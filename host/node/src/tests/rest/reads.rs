@@ -1,8 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::announced_policies::KnownPolicies;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use follower::announced_policies::KnownPolicies;
 use follower::role::FollowerView;
 use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::base::standing::Standing;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::envelope::Envelope;
-use api::events::Events;
 use api::payload::{Payload, PayloadKind};
 use axum::Router;
 use axum::body::Body;
@@ -36,6 +35,7 @@ use records::archive::Archive;
 use records::feed::SealedFeed;
 use records::submit::Ingress;
 use rest::access::AdminAuth;
+use rest::bus::Events;
 use rest::metrics::Metrics;
 use rest::{App, Context, Part, Routers, create_routers};
 use serde_json::{Value, json};

@@ -140,7 +140,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::events::STORED_EVENTS;
+    use crate::bus::STORED_EVENTS;
 
     const ALL: &[EventKind] = &EventKind::ALL;
     const BANS: &[EventKind] = &[EventKind::Ban];

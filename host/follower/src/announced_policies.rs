@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use api::events::PolicyEvent;
+use api::view::{ComingRule, RuleView, RulesView, SlotRules, non_empty};
 use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::machine::outcome::PolicyEventKind;
 use kernel::policies::decide::Slot;
@@ -72,6 +74,24 @@ pub enum PolicyChangeKind {
 }
 
 impl PolicyChange {
+    /// This change in the format of a super's event.
+    pub fn event(&self, time_ms: u64) -> PolicyEvent {
+        let (policy, notice) = (self.policy.as_ref(), self.notice());
+        PolicyEvent {
+            time_ms,
+            slot: self.slot.name().into(),
+            policy: policy.map(|policy| policy.digest.to_string()),
+            name: policy.and_then(|policy| non_empty(&policy.name)),
+            what: self.name().into(),
+            round: self.round.map(|round| round.0),
+            detail: String::new(),
+            hint: None,
+            version: Some(policy.and_then(|policy| non_empty(&policy.version))),
+            notice_rounds: Some(notice.map(|notice| notice.rounds)),
+            notice_ms: Some(notice.map(|notice| notice.ms)),
+        }
+    }
+
     /// The name of this change in the API. A super's event for the same change has the same name.
     #[must_use]
     pub const fn name(&self) -> &'static str {
@@ -94,7 +114,45 @@ impl PolicyChange {
     }
 }
 
+impl ScheduledChange {
+    fn view(&self) -> ComingRule {
+        let rule = self.scheduled.policy.as_ref().map(rule_view);
+        let (digest, name, version) =
+            rule.map_or((None, None, None), |rule| (Some(rule.digest), rule.name, rule.version));
+        ComingRule {
+            digest,
+            name,
+            version,
+            round: self.scheduled.round.0,
+            notice_rounds: self.notice.rounds,
+            notice_ms: self.notice.ms,
+            kind: self.scheduled.kind.map(|kind| kind.name().into()),
+        }
+    }
+}
+
+fn rule_view(policy: &PolicyName) -> RuleView {
+    RuleView { digest: policy.digest.to_string(), name: non_empty(&policy.name), version: non_empty(&policy.version) }
+}
+
 impl KnownPolicies {
+    /// The policies as the follower's status shows them.
+    pub fn view(&self) -> RulesView {
+        let slot = |slot| {
+            let KnownSlot { active, change } = self.slot(slot)?;
+            Some(SlotRules {
+                active: active.as_ref().map(rule_view),
+                scheduled: change.as_ref().map(ScheduledChange::view),
+            })
+        };
+        RulesView {
+            reward: slot(Slot::Reward),
+            ban: slot(Slot::Ban),
+            signing: slot(Slot::Signing),
+            check: slot(Slot::Check),
+        }
+    }
+
     /// The policies of a slot; `None` = no super has sent them.
     #[must_use]
     pub fn slot(&self, slot: Slot) -> Option<&KnownSlot> {

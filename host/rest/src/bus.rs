@@ -1,0 +1,141 @@
+//! Carries the events of a node to the readers of `/v1/events`, and to its notifications.
+//!
+//! Each event contains only data that the state or the history contains too, so losing one is harmless. The last
+//! [`STORED_EVENTS`] are stored, and readers read them from there: see [`Subscription`]. A reader that misses events,
+//! because it is too slow or returns after a restart, is notified and must read the state again.
+//!
+//! Invariant: a slow reader costs no extra memory, because it has only a position in the stored events.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::str::FromStr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use api::events::EventKind;
+use api::view;
+use config::text::capture_hint;
+use serde::Serialize;
+use tokio::sync::watch;
+
+mod publish;
+mod subscription;
+
+pub use subscription::{Gap, Start, Subscription, Update};
+
+/// Events that are stored for slow readers and for readers that reconnect: some minutes of a busy cluster.
+pub const STORED_EVENTS: usize = 4_096;
+
+/// The id of an event: the run of the node, and the number within it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EventId {
+    /// When the node started, ms since 1970. Numbers restart at each start.
+    pub run: u64,
+    /// The event's number, from 1.
+    pub number: u64,
+}
+
+impl fmt::Display for EventId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.run, self.number)
+    }
+}
+
+impl FromStr for EventId {
+    type Err = ();
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (run, number) = text.split_once('-').ok_or(())?;
+        Ok(Self { run: run.parse().map_err(|_| ())?, number: number.parse().map_err(|_| ())? })
+    }
+}
+
+/// An event of the stream.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Event {
+    /// The event's id.
+    pub id: EventId,
+    /// The subject.
+    pub kind: EventKind,
+    /// When it happened, ms since 1970.
+    pub time_ms: u64,
+    /// A JSON object, which includes `time_ms`.
+    pub data: String,
+}
+
+/// Publishes events to readers. Clones share them.
+#[derive(Clone)]
+pub struct Events {
+    inner: Arc<Mutex<Inner>>,
+    run: u64,
+}
+
+struct Inner {
+    /// Number of the last event; 0 = none.
+    number: u64,
+    /// The last events, oldest first. Their numbers have no gaps.
+    stored: VecDeque<Arc<Event>>,
+    /// For each kind, the number of the last event that is no longer stored. It tells whether a reader of some kinds
+    /// missed any of them.
+    dropped: BTreeMap<EventKind, u64>,
+    /// Sends `number` to waiting readers. `None` = closed.
+    last: Option<watch::Sender<u64>>,
+}
+
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Events").field("run", &self.run).finish_non_exhaustive()
+    }
+}
+
+impl Events {
+    /// Starts without events. `run` is when the node started, ms since 1970.
+    #[must_use]
+    pub fn new(run: u64) -> Self {
+        let inner =
+            Inner { number: 0, stored: VecDeque::new(), dropped: BTreeMap::new(), last: Some(watch::Sender::new(0)) };
+        Self { inner: Arc::new(Mutex::new(inner)), run }
+    }
+
+    /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
+    pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
+        self.store(kind, time_ms, view::to_json(&data).to_string());
+    }
+
+    fn store(&self, kind: EventKind, time_ms: u64, data: String) {
+        let mut inner = self.lock();
+        inner.number += 1;
+        let id = EventId { run: self.run, number: inner.number };
+        let event = Arc::new(Event { id, kind, time_ms, data });
+        if inner.stored.len() == STORED_EVENTS
+            && let Some(oldest) = inner.stored.pop_front()
+        {
+            inner.dropped.insert(oldest.kind, oldest.id.number);
+        }
+        inner.stored.push_back(event);
+        if let Some(last) = &inner.last {
+            last.send_replace(inner.number);
+        }
+    }
+
+    /// Ends all subscriptions after their last event, because the node stops.
+    pub fn close(&self) {
+        self.lock().last = None;
+    }
+
+    /// Returns a future that ends when [`Self::close`] is called. `None` if it was called already.
+    #[must_use]
+    pub fn closed(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        let mut last = self.lock().last.as_ref()?.subscribe();
+        Some(async move { while last.changed().await.is_ok() {} })
+    }
+
+    /// The stored events, oldest first.
+    #[must_use]
+    pub fn stored(&self) -> Vec<Arc<Event>> {
+        self.lock().stored.iter().cloned().collect()
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
+        // The data is consistent even if a thread panicked while it held the lock.
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
