@@ -35,4 +35,5 @@ pub mod payload;
 pub mod period;
 pub mod problem;
 pub mod request;
+pub mod text;
 pub mod view;

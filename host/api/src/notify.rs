@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use crate::text::format_utc;
 pub use config::Kind;
-use config::text::format_utc;
 use kernel::base::id::{Digest, NodeId};
 use kernel::base::plain;
 use kernel::base::standing::Standing;

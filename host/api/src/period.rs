@@ -51,7 +51,7 @@ impl Period {
 /// Parses a time. For a day or month, returns its start, or the start of the next one.
 fn parse_time(parameter: &str, text: &str, zone: &TimeZone, is_end: bool) -> Result<u64, Problem> {
     let text = text.trim();
-    let time = config::text::parse_time(text).or_else(|| {
+    let time = crate::text::parse_time(text).or_else(|| {
         // In a URL, a `+` that is not escaped means a space.
         let (time, offset) = text.rsplit_once(' ')?;
         format!("{time}+{offset}").parse().ok()

@@ -6,7 +6,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::machine::outcome::Rejection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

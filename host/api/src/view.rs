@@ -62,7 +62,7 @@ pub use history::{
     BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,
 };
 pub use incident::IncidentView;
-pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use kernel::base::id::{NodeId, RoundId};
 use kernel::machine::command::{AuthMethod, Ip};
 use kernel::machine::state::State;

@@ -11,7 +11,8 @@ use std::borrow::Cow;
 use std::io::{ErrorKind, Write};
 use std::sync::OnceLock;
 
-pub use config::text::{capture_hint, format_duration, format_utc, pluralize, rounds};
+pub use api::text::{capture_hint, format_utc};
+pub use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::base::plain;
 use serde_json::Value;
 pub use table::Columns;

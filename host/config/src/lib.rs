@@ -31,7 +31,6 @@ pub mod json_input;
 pub mod problem;
 pub mod schema;
 pub mod template;
-pub mod text;
 
 mod address;
 mod build;

@@ -4,6 +4,7 @@
 
 pub mod cbor;
 pub mod envelope;
+pub mod format;
 pub mod hasher;
 pub mod id;
 pub mod limits;

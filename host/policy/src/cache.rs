@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use kernel::base::format::hex;
 use kernel::base::id::Digest;
 use sha2::Sha256;
 
@@ -141,8 +142,7 @@ impl Cache {
     }
 
     fn path(&self, component: Digest, engine: &Fingerprint) -> PathBuf {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let engine = hex(engine.get(..8).unwrap_or_default());
+        let engine = hex(engine.get(..8).unwrap_or_default()).to_string();
         self.dir.join(format!("{}-{engine}.{EXTENSION}", hex(&component.0)))
     }
 

@@ -15,7 +15,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use config::Role;
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::base::id::Digest;
 use kernel::machine::command::{AuthMethod, Author};
 use kernel::operator::names::{NamedOperator, OperatorRole};

@@ -12,8 +12,8 @@ use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api::events::EventKind;
+use api::text::capture_hint;
 use api::view;
-use config::text::capture_hint;
 use serde::Serialize;
 use tokio::sync::watch;
 

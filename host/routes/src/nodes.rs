@@ -13,9 +13,9 @@ pub(crate) mod removal;
 pub(crate) mod summary;
 
 use api::problem::{Code, Problem};
+use api::text::format_utc;
 use api::view::{HistoryLinks, MoveView, NodeDetail, successor};
 use axum::extract::State;
-use config::text::format_utc;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State as Cluster;
 use kernel::members::admission::{AdmissionError, KeyStatus};

@@ -39,7 +39,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let settings = Settings { interval_ms: ROUND_MS, ..Settings::default() };
     let rounds = settings.rounds_in_days(1);
     let mut cluster = BenchCluster::with_settings(store, options.members, &policies.initial_policies(), settings)?;
-    let from = config::text::format_utc(cluster.now_ms).replace(' ', "T");
+    let from = api::text::format_utc(cluster.now_ms).replace(' ', "T");
     for _ in 0..options.days {
         (0..rounds).try_for_each(|_| cluster.settle(&policies))?;
         cluster.commit()?;

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::base::standing::Standing;
 use kernel::members::warning::WarningCause;
 use kernel::round::Presence;

@@ -1,6 +1,6 @@
 //! Converts refusals about who may join, decide or sign to errors of the API.
 
-use config::text::format_utc;
+use crate::text::format_utc;
 use kernel::base::id::ClusterId;
 use kernel::base::limits::KEY_REPLACEMENTS_DAY;
 use kernel::members::admission::AdmissionError;

@@ -1,6 +1,7 @@
 //! Converts rejections by the group, the state and the stream to errors of the API.
 
-use config::text::{format_utc, pluralize};
+use crate::text::format_utc;
+use kernel::base::format::pluralize;
 use kernel::base::units::Points;
 use kernel::machine::outcome::Rejection;
 use kernel::members::HelloRejection;

@@ -1,6 +1,7 @@
 //! Converts the rejections of owners' requests to errors of the API.
 
-use config::text::{format_duration, format_utc};
+use crate::text::format_utc;
+use kernel::base::format::format_duration;
 use kernel::base::limits::MAINTENANCE_WINDOWS;
 use kernel::members::owner::maintenance::MaintenanceError;
 use kernel::members::owner::objection::ObjectionError;

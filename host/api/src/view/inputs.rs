@@ -166,9 +166,3 @@ pub struct PaidView {
     /// Reason code, 0 = none.
     pub reason: u16,
 }
-
-/// Formats bytes as hex digits.
-#[must_use]
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use config::text::{format_duration, format_utc, rounds};
 use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
+use crate::text::format_utc;
+use kernel::base::format::{format_duration, rounds};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

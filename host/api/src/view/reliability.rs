@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use config::text::{format_duration, pluralize, rounds};
+use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past, Uptime};

@@ -1,5 +1,7 @@
 //! The units of settings and of config keys, and their values in words for people.
 
+use kernel::base::format::{decimal, exact_duration};
+
 /// The unit of a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
@@ -49,10 +51,10 @@ impl Unit {
     pub fn readable(self, number: u64, interval_ms: u64) -> String {
         let number = u128::from(number);
         match self {
-            Self::Rounds => duration(number * u128::from(interval_ms)),
-            Self::Ms => duration(number),
-            Self::Minutes => duration(number * 60_000),
-            Self::Days => duration(number * 86_400_000),
+            Self::Rounds => exact_duration(number * u128::from(interval_ms)),
+            Self::Ms => exact_duration(number),
+            Self::Minutes => exact_duration(number * 60_000),
+            Self::Days => exact_duration(number * 86_400_000),
             Self::BasisPoints => format!("{} %", decimal(number, 2)),
             Self::Thousandths => decimal(number, 3),
             Self::Bytes => {
@@ -62,25 +64,6 @@ impl Unit {
             }
         }
     }
-}
-
-fn duration(ms: u128) -> String {
-    if (1..1_000).contains(&ms) {
-        return format!("{ms} ms");
-    }
-    let whole = [(ms / 86_400_000, "d"), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min")];
-    let mut parts: Vec<String> =
-        whole.into_iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}")).collect();
-    if parts.is_empty() || !ms.is_multiple_of(60_000) {
-        parts.push(format!("{} s", decimal(ms % 60_000, 3)));
-    }
-    parts.join(" ")
-}
-
-/// The number with its last digits as a fraction, without trailing zeros.
-fn decimal(number: u128, digits: u32) -> String {
-    let (scale, width) = (10_u128.pow(digits), digits as usize);
-    format!("{}.{:0width$}", number / scale, number % scale).trim_end_matches('0').trim_end_matches('.').into()
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use commands::failure::Failure;
 use commands::options::duration::duration_ms;
 use commands::options::output::OutputOptions;
 use commands::text::note;
+use kernel::base::format::hex;
 use kernel::base::id::Digest;
 use kernel::checks::exchange::{self, Seed, Transport};
 use kernel::checks::result::CheckOutcome;
@@ -97,7 +98,7 @@ fn seed(text: &str) -> Result<Seed, &'static str> {
 }
 
 fn seed_text(seed: Seed) -> String {
-    seed.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&seed).to_string()
 }
 
 fn random_seed() -> Result<Seed, Failure> {

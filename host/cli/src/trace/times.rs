@@ -1,8 +1,8 @@
 //! Reads the times in the cells of a trace.
 
+use api::text::parse_time;
 use clap::ValueEnum;
 use commands::failure::Failure;
-use config::text::parse_time;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
 use kernel::base::plain;

@@ -100,7 +100,7 @@ pub fn parse_keyed_address(text: &str) -> Result<KeyedAddress, String> {
 /// # Errors
 /// The text is no such time.
 pub fn time_ms(text: &str) -> Result<u64, &'static str> {
-    let time = config::text::parse_time(kernel::base::text::trim_copied(text));
+    let time = api::text::parse_time(kernel::base::text::trim_copied(text));
     let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
     ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use api::notify::node_page;
 use clap::Args;
-use config::text::format_utc;
+use api::text::{format_utc};
 use config::{self, Config, Role};
 use follower::role::messages::explain_admission;
 use kernel::base::id::ProtocolVersion;

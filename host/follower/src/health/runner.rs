@@ -7,10 +7,10 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use config::text::format_duration;
 use config::{CommandLine, ProcessGroup};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join};
+use kernel::base::format::format_duration;
 use kernel::base::limits::REASON_BYTES;
 use kernel::base::plain;
 use tokio::io::AsyncReadExt as _;

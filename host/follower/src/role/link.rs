@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::announced_policies::KnownPolicies;
 use api::events::EventKind;
 use config::PeerAddress;
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::base::id::{ClusterId, Genesis};
 use kernel::members::HelloRejection;
 use net::dial;

@@ -2,8 +2,8 @@
 
 use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
 use api::notify::after_standing;
-use config::text::{format_duration, rounds};
-use jiff::Timestamp;
+use api::text::format_utc;
+use kernel::base::format::{format_duration, rounds};
 use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
@@ -48,7 +48,7 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
                 .into(),
         ),
         HelloRejection::Banned { until, until_ms, reason } => (
-            format!("banned through round {until}, about until {}: {}", format_time(*until_ms), or_none(reason)),
+            format!("banned through round {until}, about until {}: {}", format_utc(*until_ms), or_none(reason)),
             "wait: the node comes back automatically, on probation; an operator may lift the ban earlier".into(),
         ),
         HelloRejection::PortMismatch { declared, seen } => (
@@ -133,7 +133,7 @@ pub fn describe_clock(off_ms: i64, cluster_off_ms: i64) -> String {
 pub fn describe_standing(report: &FollowerStatus) -> String {
     let why = after_standing(report.status.standing.name(), Some(&report.status.reason));
     let earliest_return = match (report.status.until, report.until_ms) {
-        (Some(round), Some(ms)) => format!("; earliest return after round {round}, about {}", format_time(ms)),
+        (Some(round), Some(ms)) => format!("; earliest return after round {round}, about {}", format_utc(ms)),
         (Some(round), None) => format!("; earliest return after round {round}"),
         (None, _) => String::new(),
     };
@@ -175,11 +175,6 @@ fn policy_text(policy: &PolicyName) -> String {
 
 fn or_none(reason: &str) -> &str {
     if reason.is_empty() { "no reason given" } else { reason }
-}
-
-fn format_time(ms: u64) -> String {
-    let time = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    time.map_or_else(|| "the end of time".into(), |time| time.to_string())
 }
 
 #[cfg(test)]

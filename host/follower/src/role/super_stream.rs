@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use config::PeerAddress;
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId};
 use kernel::base::standing::Standing;
 use kernel::round::Presence;

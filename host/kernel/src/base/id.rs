@@ -11,6 +11,7 @@ use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::format::hex;
 use crate::base::hasher::Hasher;
 use crate::base::text::trim_copied;
 
@@ -108,12 +109,6 @@ fn from_copied<const N: usize>(digits: &str) -> Result<[u8; N], ParseIdError> {
     }
 }
 
-fn write_hex(f: &mut fmt::Formatter<'_>, bytes: &[u8]) -> fmt::Result {
-    let (words, rest) = bytes.as_chunks();
-    words.iter().try_for_each(|word| write!(f, "{:016x}", u64::from_be_bytes(*word)))?;
-    rest.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-}
-
 /// Orders a newtype by its random bytes. The first eight nearly always decide, and need no call of `memcmp`.
 macro_rules! byte_order {
     ($name:ident) => {
@@ -205,13 +200,13 @@ impl FromStr for NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        fmt::Display::fmt(&hex(&self.0), f)
     }
 }
 
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, self.0.get(..4).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
     }
 }
 
@@ -256,13 +251,13 @@ impl FromStr for Digest {
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("sha256:")?;
-        write_hex(f, &self.0)
+        fmt::Display::fmt(&hex(&self.0), f)
     }
 }
 
 impl fmt::Debug for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, self.0.get(..4).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
     }
 }
 
@@ -321,7 +316,7 @@ cbor_bytes!(Signature, 64);
 
 impl fmt::Debug for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, self.0.get(..4).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
     }
 }
 
@@ -334,13 +329,13 @@ cbor_bytes!(Genesis, 16);
 
 impl fmt::Display for Genesis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        fmt::Display::fmt(&hex(&self.0), f)
     }
 }
 
 impl fmt::Debug for Genesis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_hex(f, &self.0)
+        fmt::Display::fmt(&hex(&self.0), f)
     }
 }
 

@@ -134,7 +134,7 @@ settings! {
     15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48)";
     16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban";
     17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
-    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left and has no points is removed";
+    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet";
     19 bans_round_bp: "guardrails.bans_round_bp", number, 0, 10_000, 500, "new bans per round, basis points of the queue";
     20 bans_round_min: "guardrails.bans_round_min", number, 0, 1_000_000, 3, "new bans per round that are always allowed";
     21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";

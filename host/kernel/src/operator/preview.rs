@@ -10,6 +10,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use crate::base::format::{exact_duration, pluralize};
 use crate::base::id::{ProtocolVersion, RoundId};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::checks::CheckMode;
@@ -103,14 +104,17 @@ impl Preview<'_> {
         }
         let settled = self.state.meta.settled;
         let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
-        let (now, next) = (exact_duration(now), exact_duration(next));
+        let (now, next) = (exact_duration(now.into()), exact_duration(next.into()));
         let bans = match bans {
             0 => String::new(),
             _ => {
-                format!(" {} that much longer.", counted(bans, "ban or suspension lasts", "bans and suspensions last"))
+                format!(
+                    " {} that much longer.",
+                    pluralize(&bans, "ban or suspension lasts", "bans and suspensions last")
+                )
             }
         };
-        let paid = counted(queued, "member is", "members are");
+        let paid = pluralize(&queued, "member is", "members are");
         let text = format!("A round takes {next} instead of {now}, and {paid} paid once a round.{bans}");
         self.add("round.interval_ms", queued, text);
     }
@@ -152,7 +156,7 @@ impl Preview<'_> {
             (unchecked, "has no result yet", "have no result yet"),
         ];
         let parts: Vec<_> =
-            parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| counted(n, one, more)).collect();
+            parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| pluralize(&n, one, more)).collect();
         let hit = failed + undeclared + unchecked;
         if hit == 0 {
             return;
@@ -220,7 +224,7 @@ impl Preview<'_> {
         if queued > limit {
             let text = format!(
                 "The queue has {} and this limit is {limit}. Nobody can join, and a member that leaves or is banned cannot return.",
-                counted(queued, "member", "members")
+                pluralize(&queued, "member", "members")
             );
             self.add("guardrails.members", queued - limit, text);
         }
@@ -242,8 +246,8 @@ impl Preview<'_> {
             let members = sizes.values().sum();
             let text = format!(
                 "{} more than {}, {members} in all. Nobody else can join or move there.",
-                counted(sizes.len() as u64, "network has", "networks have"),
-                counted(limit, "member", "members")
+                pluralize(&sizes.len(), "network has", "networks have"),
+                pluralize(&limit, "member", "members")
             );
             self.add("guardrails.group_members", members, text);
         }
@@ -262,8 +266,8 @@ impl Preview<'_> {
         let reason = if self.state.meta.policy_usage.is_some() {
             format!(
                 "The reward policy last asked for {} for {}, and this limit allows {limit}",
-                counted(points, "point", "points"),
-                counted(members.into(), "member", "members"),
+                pluralize(&points, "point", "points"),
+                pluralize(&members, "member", "members"),
             )
         } else {
             "This limit allows no points".into()
@@ -313,7 +317,7 @@ impl Preview<'_> {
         let bans = self.state.count_members(|member| member.hot.until.min(now) > next);
         if bans > 0 {
             let changes_longest_ban = self.now.ban_rounds_max != self.next.ban_rounds_max;
-            let (ends, them) = (counted(bans, "ban ends", "bans end"), if bans == 1 { "it" } else { "them" });
+            let (ends, them) = (pluralize(&bans, "ban ends", "bans end"), if bans == 1 { "it" } else { "them" });
             let text = format!("{ends} in round {next}. Setting the old value again does not restore {them}.");
             self.add(if changes_longest_ban { "guardrails.ban_rounds_max" } else { "round.interval_ms" }, bans, text);
         }
@@ -330,35 +334,12 @@ impl Preview<'_> {
             let changes_forget_days = self.now.forget_days != self.next.forget_days;
             let text = format!(
                 "{} forgotten. Setting the old value again does not restore {}.",
-                counted(forgotten, "member that left is", "members that left are"),
+                pluralize(&forgotten, "member that left is", "members that left are"),
                 if forgotten == 1 { "it" } else { "them" }
             );
             self.add(if changes_forget_days { "guardrails.forget_days" } else { "round.interval_ms" }, forgotten, text);
         }
     }
-}
-
-/// A count with the words after it, which depend on the number.
-fn counted(count: u64, one: &str, more: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { more })
-}
-
-/// An approximate duration as text for people.
-#[must_use]
-pub fn format_duration(ms: u64) -> String {
-    match ms {
-        0..10_000 if !ms.is_multiple_of(1_000) => format!("{ms} ms"),
-        0..120_000 => format!("{} s", ms / 1_000),
-        120_000..7_200_000 => format!("{} min", ms / 60_000),
-        _ => format!("{} h", ms / 3_600_000),
-    }
-}
-
-/// A duration as text for people. It is never rounded, because two different values must not look the same.
-fn exact_duration(ms: u64) -> String {
-    let units = [(3_600_000, 2, "h"), (60_000, 2, "min"), (1_000, 0, "s")];
-    let unit = units.into_iter().find(|(unit_ms, least, _)| ms.is_multiple_of(*unit_ms) && ms / unit_ms >= *least);
-    unit.map_or_else(|| format!("{ms} ms"), |(unit_ms, _, name)| format!("{} {name}", ms / unit_ms))
 }
 
 #[cfg(test)]

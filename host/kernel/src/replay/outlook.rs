@@ -10,13 +10,13 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::base::format::format_duration;
 use crate::base::id::{Digest, NodeId};
 use crate::base::standing::Standing;
 use crate::machine::outcome::RoundRecord;
 use crate::machine::state::State;
 use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
-use crate::operator::preview::format_duration;
 use crate::policies::decide::{Policy, Slot};
 use crate::replay::simulation::{Rules, SortedLookup, record};
 use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};

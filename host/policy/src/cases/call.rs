@@ -1,6 +1,7 @@
 //! Cases with one call: compares the policy's result with the expected one. The host checks the result first, as in a
 //! cluster, but applies no guardrails.
 
+use kernel::base::format::hex;
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::machine::settings::Settings;
@@ -10,7 +11,7 @@ use kernel::policies::decide::{
 };
 use kernel::round::fact;
 
-use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, hex, unhex};
+use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, last_lines, row_label};
 use crate::minimize::FailedCall;

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use kernel::base::format::hex;
 use kernel::checks::exchange::{self, BATCH_BYTES, BATCH_CHECKS, REPLY_BYTES, Reply, Request, Seed, Transport};
 use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::policies::decide::{Fault, LogLine, Policy};
 use serde::Deserialize;
 
-use super::file::{self, Expect, body_bytes, hex, unhex};
+use super::file::{self, Expect, body_bytes, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, last_lines, row_label};
 use crate::samples::{self, NOW_MS, ROUND_TRIP_US};
@@ -100,7 +101,7 @@ impl RequestKeys {
             text("path", &self.path, request.path.as_bytes()),
             self.headers.as_ref().map(|expected| ("headers", listed(in_lower_case(expected)), listed(headers))),
             text("body", &self.body, &request.body),
-            self.hex.as_ref().map(|expected| ("hex", expected.to_ascii_lowercase(), hex(&request.body))),
+            self.hex.as_ref().map(|expected| ("hex", expected.to_ascii_lowercase(), hex(&request.body).to_string())),
             self.reply_bytes.map(|expected| ("reply_bytes", expected.to_string(), request.reply_bytes.to_string())),
             text("reply_end", &self.reply_end, &request.reply_end),
         ]

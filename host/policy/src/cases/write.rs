@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use kernel::base::format::hex;
 use kernel::base::plain;
 use kernel::base::standing::Standing;
 use kernel::machine::settings::Settings;
@@ -13,7 +14,7 @@ use kernel::round::fact;
 use serde_json::Value as Json;
 
 use super::call::default_observers;
-use super::file::{RowPresence, hex};
+use super::file::RowPresence;
 
 /// Maximum number of values of a list in one line.
 const VALUES_PER_LINE: usize = 16;
@@ -101,7 +102,7 @@ impl CaseWriter<'_> {
                 round.elapsed_ms,
                 round.interval_ms,
                 round.suspect,
-                quoted(&hex(&round.seed.0))
+                quoted(&hex(&round.seed.0).to_string())
             ),
         );
     }
@@ -146,7 +147,7 @@ impl CaseWriter<'_> {
     fn memory_after(&self, out: &mut String, memory: &[u8]) {
         let row_bytes = memory.len().checked_div(self.inputs.members.len()).unwrap_or_default();
         if row_bytes > 0 {
-            list(out, "memory", memory.chunks(row_bytes).map(|row| quoted(&hex(row))));
+            list(out, "memory", memory.chunks(row_bytes).map(|row| quoted(&hex(row).to_string())));
         }
     }
 }
@@ -213,7 +214,7 @@ pub(crate) fn fields(inputs: &Inputs, at: usize) -> Vec<Field> {
     let row_bytes = inputs.memory.len().checked_div(m.len()).unwrap_or_default();
     let memory = inputs.memory.get(at * row_bytes..(at + 1) * row_bytes).unwrap_or_default();
     if memory.iter().any(|byte| *byte != 0) {
-        add("memory", quoted(&hex(memory)));
+        add("memory", quoted(&hex(memory).to_string()));
     }
     if !m.extra.is_empty() {
         let extra: Vec<String> = m

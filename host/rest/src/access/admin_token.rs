@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use config::input::{Limited, is_too_large};
+use kernel::base::format::hex;
 use kernel::base::id::Digest;
 use kernel::base::text::decode;
 use net::files::{TOKEN_FILE, write_new};
@@ -116,7 +117,7 @@ impl AdminAuth {
 pub fn generate_token() -> Result<String, TokenError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|_| TokenError::Random)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex(&bytes).to_string())
 }
 
 #[cfg(test)]

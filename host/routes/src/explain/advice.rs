@@ -2,8 +2,8 @@
 //!
 //! Invariants: every standing but `good` has advice, and no advice names a request that the cluster would refuse.
 
+use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use config::text::format_utc;
 use kernel::base::standing::Standing;
 use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult};

@@ -1,9 +1,10 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 
 use api::kinds::AutomaticMove;
+use api::text::format_utc;
 use api::view::MoveView;
 use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
-use config::text::{format_utc, pluralize, rounds};
+use kernel::base::format::{pluralize, rounds};
 use kernel::base::standing::Standing;
 use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;

@@ -3,9 +3,9 @@
 use api::notify::without_standing;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, IncidentView, KeyView};
-use config::text::{pluralize, rounds};
+use kernel::base::format::format_duration;
+use kernel::base::format::{pluralize, rounds};
 use kernel::base::standing::Standing;
-use kernel::operator::preview::format_duration;
 
 use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;
@@ -130,7 +130,7 @@ pub(super) fn incident(explanation: &Explanation) -> Vec<Sentence> {
         format!(", in round {round}, the node was {}", standing_because(standing, reason.as_ref()))
     };
     let end = ended_ms.map(|ms| {
-        let length = config::text::format_duration(ms.saturating_sub(*began_ms));
+        let length = format_duration(ms.saturating_sub(*began_ms));
         Sentence::from("It was in good standing again at ").time(ms).text(format!(". The incident lasted {length}."))
     });
     [Sentence::from("At ").time(*time_ms).text(change)].into_iter().chain(end).collect()

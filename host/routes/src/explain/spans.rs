@@ -1,7 +1,7 @@
 //! A sentence in parts, so that a page can show its times in the reader's zone and its commands as code.
 
+use api::text::format_utc;
 use api::view::explanation::Span;
-use config::text::format_utc;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sentence(pub Vec<Span>);

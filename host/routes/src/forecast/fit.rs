@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use api::view::ForecastFit;
-use config::text::pluralize;
+use kernel::base::format::pluralize;
 use kernel::machine::state::State;
 use kernel::members::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
 use kernel::round::Presence;

@@ -2,11 +2,11 @@
 
 use api::period::Period;
 use api::problem::{Code, Problem};
+use api::text::format_utc;
 use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use config::text::format_utc;
 use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
 use kernel::base::plain;
 use rest::input::QueryParams;

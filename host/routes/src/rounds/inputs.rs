@@ -3,10 +3,11 @@
 
 use api::problem::{Code, Problem};
 use api::view::{
-    FaultSaid, InputRow, InputsView, JudgedView, MemberChecks, PaidView, RowAnswer, TariffView, hex, non_empty,
+    FaultSaid, InputRow, InputsView, JudgedView, MemberChecks, PaidView, RowAnswer, TariffView, non_empty,
 };
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
+use kernel::base::format::hex;
 use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::machine::command::{Answer, Settle};
 use kernel::machine::outcome::SlotRecord;
@@ -272,7 +273,7 @@ impl RebuiltCall<'_> {
             elapsed_ms: round.elapsed_ms,
             interval_ms: round.interval_ms,
             suspect: round.suspect,
-            seed: hex(&round.seed.0),
+            seed: hex(&round.seed.0).to_string(),
             population: members.len(),
             settings: settings.map(|(key, value)| (key.to_string(), value)).collect(),
             extra: members.extra.iter().map(|column| column.name.clone()).collect(),

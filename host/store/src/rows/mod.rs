@@ -45,6 +45,7 @@ mod settlement;
 pub(crate) mod subtotal;
 pub(crate) mod sums;
 
+pub(crate) use kernel::base::format::hex;
 use kernel::machine::outcome::RowWrite;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, TableHandle as _};
@@ -88,11 +89,6 @@ pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(
         return Err(StoreError::damaged(table, key, "bytes after its end"));
     }
     Ok(value)
-}
-
-/// Bytes as hex digits, for messages. They are formatted only if a message is needed.
-pub(crate) fn hex(bytes: &[u8]) -> impl std::fmt::Display {
-    std::fmt::from_fn(|f| bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}")))
 }
 
 /// The 32 bytes of a key.

@@ -1,7 +1,7 @@
 //! The alerts about time. Each hint names the clock that is wrong, as far as the supers can know it.
 
 use api::view::{Alert, AlertCode};
-use config::text::format_duration;
+use kernel::base::format::format_duration;
 use kernel::machine::features::FeatureLevel;
 use kernel::machine::state::Meta;
 

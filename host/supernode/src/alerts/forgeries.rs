@@ -1,7 +1,8 @@
 //! The alert `forged_command`: a super has proposed a request that its author had not signed.
 
+use api::text::format_utc;
 use api::view::{Alert, AlertCode};
-use config::text::{format_utc, pluralize};
+use kernel::base::format::pluralize;
 use kernel::base::id::NodeId;
 use kernel::machine::state::State;
 use kernel::signed::forgery::Forgery;

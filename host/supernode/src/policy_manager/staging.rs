@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use config::text::pluralize;
 use config::{Component, PolicySource, builtin};
+use kernel::base::format::pluralize;
 use kernel::base::id::{Digest, RoundId};
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::machine::command::{AuthMethod, Author, Chunk, Command, Operation, Stage};

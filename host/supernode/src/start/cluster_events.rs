@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use api::text::capture_hint;
 use api::view::cause_names;
-use config::text::capture_hint;
 use kernel::base::id::Digest;
 use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;

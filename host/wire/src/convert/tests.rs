@@ -423,7 +423,11 @@ fn the_encoding_is_stable() {
         (FromFollower::Return, "2a00".into()),
         (FromFollower::Alive, "3200".into()),
     ] {
-        assert_eq!(hex_of(&write_follower_message(message.clone()).unwrap().encode_to_vec()), hex, "{message:?}");
+        assert_eq!(
+            kernel::base::format::hex(&write_follower_message(message.clone()).unwrap().encode_to_vec()).to_string(),
+            hex,
+            "{message:?}"
+        );
     }
     let status = MemberStatus {
         node: key(),
@@ -492,10 +496,10 @@ fn the_encoding_is_stable() {
             "2a1408071002180322016d2801300a3809400a4a0177".into(),
         ),
     ] {
-        assert_eq!(hex_of(&write_super_message(message.clone()).encode_to_vec()), hex, "{message:?}");
+        assert_eq!(
+            kernel::base::format::hex(&write_super_message(message.clone()).encode_to_vec()).to_string(),
+            hex,
+            "{message:?}"
+        );
     }
-}
-
-fn hex_of(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

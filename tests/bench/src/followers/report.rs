@@ -1,6 +1,6 @@
 //! Prints the measurements, and compares them with the targets.
 
-use config::text::pluralize;
+use kernel::base::format::pluralize;
 
 use super::{Cost, Measurement, Options};
 use crate::figures::print_target;

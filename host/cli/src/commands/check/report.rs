@@ -2,6 +2,7 @@
 
 use api::view::CheckView;
 use commands::text::{pairs, pluralize};
+use kernel::base::format::hex;
 use kernel::base::id::Seat;
 use kernel::checks::exchange::{Reply, Request, Seed};
 use kernel::checks::filter::DEFAULT_PORTS;
@@ -140,7 +141,7 @@ fn body_text(body: &[u8], truncated: bool) -> String {
     if is_text && !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace()) {
         format!("{size}: {}{more}", text.replace('\r', "\\r").replace('\n', "\\n"))
     } else {
-        format!("{size} in hex: {}{more}", shown.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        format!("{size} in hex: {}{more}", hex(&shown))
     }
 }
 

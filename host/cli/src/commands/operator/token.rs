@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use api::directory::Directory;
 use api::request::{IssuePermit, PermitRole, RevokePermit};
+use api::text::format_utc;
 use api::view::{PermitView, Permits, Status};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
@@ -13,7 +14,6 @@ use commands::options::duration::duration_ms;
 use commands::options::terms::TermsOptions;
 use commands::options::values::{optional_reason, role};
 use commands::text::{Columns, field, note, pluralize, short, time};
-use config::text::format_utc;
 use config::{PeerAddress, Role};
 use http::Method;
 use kernel::base::id::Digest;

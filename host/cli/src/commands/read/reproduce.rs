@@ -6,7 +6,7 @@ use std::path::Path;
 
 use api::problem::Code;
 use api::view::explanation::Explanation;
-use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, hex};
+use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use commands::client::{ApiClient, printable};
@@ -14,6 +14,7 @@ use commands::failure::Failure;
 use commands::files::read_text;
 use commands::options::output::OutputOptions;
 use commands::text::pluralize;
+use kernel::base::format::hex;
 use kernel::base::id::Digest;
 use kernel::base::standing::Standing;
 use kernel::policies::columns::Inputs;

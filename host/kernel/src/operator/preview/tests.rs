@@ -136,9 +136,3 @@ fn the_time_until_a_change_applies_is_computed() {
     world.operate("", Operation::ChangeSettings(change("round.interval_ms", "1000")));
     assert_eq!(applies(&world, 2), 3_000, "a shorter interval ends the current round early");
 }
-
-#[test]
-fn durations_are_not_rounded() {
-    let texts = [500, 10_500, 60_000, 179_000, 180_000, 7_200_000].map(exact_duration);
-    assert_eq!(texts, ["500 ms", "10500 ms", "60 s", "179 s", "3 min", "2 h"]);
-}

@@ -74,7 +74,7 @@ fn every_threshold_comes_true_in_its_round() {
         settle(&mut world, &policy, down, 0);
     }
     let foreseen = outlooks(&world, &policy);
-    let warnings: Vec<String> = foreseen.values().map(|outlook| outlook.warning().unwrap()).collect();
+    let warnings: Vec<String> = foreseen.values().map(|outlook| outlook.warning().unwrap().text).collect();
     let expected = [
         "3 of 5 misses; if it stays away it is banned in about 20 s",
         "1 of 5 misses; if it stays away it is suspended in about 20 s and banned in about 40 s",
@@ -113,7 +113,8 @@ fn rounds_and_time_are_limited_and_a_score_is_not_called_misses() {
     settle(&mut world, &policy, &["A"], 0);
     let outlook = &outlooks(&world, &policy)[&node("A")];
     assert_eq!(outlook.rounds, OUTLOOK_ROUNDS);
-    assert_eq!(outlook.warning().unwrap(), "the node is missing; if it stays away it is suspended in about 20 s");
+    assert_eq!(outlook.warning().unwrap().text, "the node is missing; if it stays away it is suspended in about 20 s");
+    assert_eq!(outlook.warning().unwrap().causes, [WarningCause::Suspension]);
     let hurried = Projection::gather(&world.state, |other, _| *other == node("A")).unwrap().run(&policy, || false);
     assert_eq!((hurried[&node("A")].rounds, hurried[&node("A")].warning()), (1, None));
 }
@@ -136,7 +137,7 @@ fn warning_of_second_failure(settings: Settings) -> String {
     for down in [&["A"][..], &["A", "C"]] {
         settle(&mut world, &policy, down, 0);
     }
-    outlooks(&world, &policy)[&node("C")].warning().unwrap()
+    outlooks(&world, &policy)[&node("C")].warning().unwrap().text
 }
 
 #[test]

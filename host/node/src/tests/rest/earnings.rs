@@ -1,7 +1,7 @@
 //! Earnings by day and month. A follower that is up gets 10 points in a round.
 
 use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload};
-use config::text::format_utc;
+use api::text::format_utc;
 use kernel::machine::command::{Command, RaiseLevel};
 use kernel::machine::features::FeatureLevel;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 use api::payload::ClaimPayload;
+use api::text::format_utc;
 use axum::body::Body;
 use axum::http::Request;
-use config::text::format_utc;
 use serde_json::{Value, json};
 use supernode::group::Disks;
 

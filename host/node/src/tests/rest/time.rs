@@ -29,7 +29,7 @@ async fn an_operator_rewinds_the_time_and_entries_of_accounts_get_true_dates() {
     let all = rig.read(&path).await;
     let times: Vec<u64> = all["entries"].as_array().unwrap().iter().map(|it| it["time_ms"].as_u64().unwrap()).collect();
     assert!(times.len() >= 3 && times.is_sorted() && times.iter().all(|ms| *ms < true_ms + DAY_MS), "{times:?}");
-    let tomorrow = config::text::format_utc(true_ms + DAY_MS);
+    let tomorrow = api::text::format_utc(true_ms + DAY_MS);
     assert_eq!(rig.read(&format!("{path}?to={}", &tomorrow[..10])).await["entries"], all["entries"]);
     let confirmed = rig.operate("POST", "/v1/cluster/time/confirm", &json!({})).await;
     assert_eq!(confirmed.json(), json!({ "changed": 1 }));

@@ -123,7 +123,7 @@ fn parse_zone(text: &str) -> Result<(String, TimeZone), Problem> {
 
 #[cfg(test)]
 mod tests {
-    use config::text::format_utc;
+    use api::text::format_utc;
 
     use super::*;
 

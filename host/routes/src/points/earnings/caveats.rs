@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::text::format_utc;
 use api::view::SumStatus;
-use config::text::format_utc;
 use store::Caveat;
 
 /// The status of a period with these caveats.

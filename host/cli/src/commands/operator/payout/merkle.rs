@@ -1,5 +1,6 @@
 //! The `StandardMerkleTree` of OpenZeppelin for leaves of the types `address` and `uint256`, and its file.
 
+use kernel::base::format;
 use kernel::points::address::PayoutAddress;
 use serde::Serialize;
 use sha3::{Digest as _, Keccak256};
@@ -73,7 +74,7 @@ fn keccak(bytes: &[u8]) -> Hash {
 }
 
 fn hex(hash: &Hash) -> String {
-    hash.iter().fold("0x".into(), |text, byte| text + &format!("{byte:02x}"))
+    format!("0x{}", format::hex(hash))
 }
 
 /// The expected hashes are those of `@openzeppelin/merkle-tree` 1.0.8.

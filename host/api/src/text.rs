@@ -1,6 +1,4 @@
-//! Formats counts, durations and times in messages, and reads times that people type.
-
-use std::fmt::Display;
+//! Times as people read and type them, and hints that nodes and the command line share.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -10,30 +8,6 @@ use kernel::policies::decide::Slot;
 /// The command that saves a failed policy call as a test case.
 pub fn capture_hint(slot: Slot, round: RoundId) -> String {
     format!("`pingward policy capture --slot {slot} --round {round}` saves the call as a test case")
-}
-
-/// A duration in at most two units.
-pub fn format_duration(ms: u64) -> String {
-    let seconds = ms / 1_000;
-    match seconds {
-        0 => format!("{ms} ms"),
-        1..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
-        60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        3_600..86_400 => format!("{} h {} min", seconds / 3_600, seconds % 3_600 / 60),
-        _ => format!("{} d {} h", seconds / 86_400, seconds % 86_400 / 3_600),
-    }
-}
-
-/// A count with its noun: `1 batch`, `2 batches`.
-pub fn pluralize(count: &dyn Display, singular: &str, plural: &str) -> String {
-    let count = count.to_string();
-    let noun = if count == "1" { singular } else { plural };
-    format!("{count} {noun}")
-}
-
-/// A number of rounds.
-pub fn rounds(count: u64) -> String {
-    pluralize(&count, "round", "rounds")
 }
 
 /// A time (ms since 1970) in UTC; `-` beyond the year 9999.
@@ -60,20 +34,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_has_at_most_two_units() {
-        for (ms, text) in [
-            (0, "0 ms"),
-            (999, "999 ms"),
-            (1_250, "1.2 s"),
-            (61_000, "1 min 1 s"),
-            (7_260_000, "2 h 1 min"),
-            (90_000_000, "1 d 1 h"),
-        ] {
-            assert_eq!(format_duration(ms), text);
-        }
-    }
-
-    #[test]
     fn a_time_is_read_if_it_has_one_meaning() {
         for text in
             ["1970-01-01T10:00Z", "1970-01-01 10:00 UTC", "1970-01-01 11:00 +01:00", "1970-01-01 05:00:00 -0500"]
@@ -83,12 +43,5 @@ mod tests {
         for text in ["1970-01-01 10:00", "1970-01-01 10:00 CST", "1970-01-01 UTC", "1970-01-01 10:00+01:00 UTC"] {
             assert_eq!(parse_time(text), None, "{text}");
         }
-    }
-
-    #[test]
-    fn a_count_of_one_takes_the_singular() {
-        let counts = [0, 1, 2, 11].map(|count| pluralize(&count, "batch", "batches"));
-        assert_eq!(counts, ["0 batches", "1 batch", "2 batches", "11 batches"]);
-        assert_eq!(pluralize(&"1", "point", "points"), "1 point");
     }
 }

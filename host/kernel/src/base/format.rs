@@ -1,0 +1,86 @@
+//! Formats counts, durations and bytes for people.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::fmt::{self, Display};
+
+/// A duration, rounded down to two units; below a minute, to a tenth of a second.
+pub fn format_duration(ms: u64) -> String {
+    let step = match ms {
+        0..1_000 => 1,
+        1_000..60_000 => 100,
+        60_000..3_600_000 => 1_000,
+        3_600_000..86_400_000 => 60_000,
+        _ => 3_600_000,
+    };
+    exact_duration((ms - ms % step).into())
+}
+
+/// A duration that is not rounded, for places where two different values must not look the same.
+pub fn exact_duration(ms: u128) -> String {
+    if (1..1_000).contains(&ms) {
+        return format!("{ms} ms");
+    }
+    let whole = [(ms / 86_400_000, "d"), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min")];
+    let mut parts: Vec<String> =
+        whole.into_iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!("{count} {name}")).collect();
+    if parts.is_empty() || !ms.is_multiple_of(60_000) {
+        parts.push(format!("{} s", decimal(ms % 60_000, 3)));
+    }
+    parts.join(" ")
+}
+
+/// The number with its last digits as a fraction, without trailing zeros.
+pub fn decimal(number: u128, digits: u32) -> String {
+    let (scale, width) = (10_u128.pow(digits), digits as usize);
+    format!("{}.{:0width$}", number / scale, number % scale).trim_end_matches('0').trim_end_matches('.').into()
+}
+
+/// A count with its noun: `1 batch`, `2 batches`.
+pub fn pluralize(count: &dyn Display, singular: &str, plural: &str) -> String {
+    let count = count.to_string();
+    let noun = if count == "1" { singular } else { plural };
+    format!("{count} {noun}")
+}
+
+/// A number of rounds.
+pub fn rounds(count: u64) -> String {
+    pluralize(&count, "round", "rounds")
+}
+
+/// Bytes as lowercase hex digits, which are only formatted if they are shown.
+pub fn hex(bytes: &[u8]) -> impl Display {
+    fmt::from_fn(|f| {
+        let (words, rest) = bytes.as_chunks();
+        words.iter().try_for_each(|word| write!(f, "{:016x}", u64::from_be_bytes(*word)))?;
+        rest.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_has_at_most_two_units_unless_it_is_exact() {
+        for (ms, rounded, exact) in [
+            (0, "0 s", "0 s"),
+            (999, "999 ms", "999 ms"),
+            (1_250, "1.2 s", "1.25 s"),
+            (61_250, "1 min 1 s", "1 min 1.25 s"),
+            (3_600_000, "1 h", "1 h"),
+            (3_610_000, "1 h", "1 h 10 s"),
+            (7_260_000, "2 h 1 min", "2 h 1 min"),
+            (90_060_000, "1 d 1 h", "1 d 1 h 1 min"),
+        ] {
+            assert_eq!([format_duration(ms), exact_duration(ms.into())], [rounded, exact]);
+        }
+    }
+
+    #[test]
+    fn a_count_of_one_takes_the_singular() {
+        let counts = [0, 1, 2, 11].map(|count| pluralize(&count, "batch", "batches"));
+        assert_eq!(counts, ["0 batches", "1 batch", "2 batches", "11 batches"]);
+    }
+}
