@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 
 use config::PeerAddress;
 use kernel::base::envelope::{DIRECTORY_TYPE, verify};
-use kernel::base::id::{ClusterId, Genesis, NodeId, Signature};
-use kernel::machine::state::State;
 use kernel::records::validators::least_quorum;
+use kernel::{ClusterId, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -129,7 +128,6 @@ pub enum DirectoryError {
 
 impl Directory {
     /// Builds the directory from the state. `now_ms` is ms since 1970.
-    #[must_use]
     pub fn of(state: &State, now_ms: u64) -> Self {
         let supers = state.meta.seats.iter().map(|row| SuperEntry {
             node: row.holder.node.to_string(),
@@ -168,9 +166,6 @@ impl Directory {
 
     /// Decodes an envelope, checks its signature, and returns the directory with its signer. It does not check whether
     /// the signer is trusted; use [`Directory::check_trust`] for that.
-    ///
-    /// # Errors
-    /// [`DirectoryError::Malformed`], [`DirectoryError::Forged`].
     pub fn open(bytes: &[u8]) -> Result<(Self, NodeId), DirectoryError> {
         let malformed = |reason: &str| DirectoryError::Malformed(reason.to_owned());
         if bytes.len() > BYTES {
@@ -192,9 +187,6 @@ impl Directory {
     }
 
     /// Checks that a trusted super signed the directory, that it is for this cluster, and that it has not expired.
-    ///
-    /// # Errors
-    /// [`DirectoryError`], for the first failed check.
     pub fn check_trust(
         &self,
         signer: NodeId,
@@ -219,37 +211,31 @@ impl Directory {
     }
 
     /// Whether the directory's cluster was restored, directly or indirectly, from a backup of `cluster`.
-    #[must_use]
     pub fn is_restored_from(&self, cluster: &str) -> bool {
         self.ancestors.iter().any(|ancestor| ancestor == cluster)
     }
 
     /// The keys of the supers.
-    #[must_use]
     pub fn super_keys(&self) -> BTreeSet<NodeId> {
         self.supers.iter().filter_map(|entry| NodeId::parse(&entry.node).ok()).collect()
     }
 
     /// The addresses of the supers, with pinned keys.
-    #[must_use]
     pub fn super_addresses(&self) -> Vec<PeerAddress> {
         self.supers.iter().filter_map(|entry| pinned_address(&entry.node, &entry.address)).collect()
     }
 
     /// The addresses of the validators, with pinned keys.
-    #[must_use]
     pub fn validator_addresses(&self) -> Vec<PeerAddress> {
         self.validators.set.iter().filter_map(|entry| pinned_address(&entry.node, &entry.address)).collect()
     }
 
     /// The keys of one version of the validator set, and its smallest possible quorum.
-    #[must_use]
     pub fn set_of(&self, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
         self.set_in(&self.cluster, version)
     }
 
     /// Like [`Self::set_of`], for this cluster or an earlier incarnation.
-    #[must_use]
     pub fn set_in(&self, cluster: &str, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
         let earlier = || self.validators.earlier.iter().find(|entry| entry.cluster == cluster).map(|entry| &entry.sets);
         let sets = if cluster == self.cluster { &self.validators.sets } else { earlier()? };
@@ -276,19 +262,16 @@ fn pinned_address(node: &str, address: &str) -> Option<PeerAddress> {
 }
 
 /// Whether `named`, either `id#genesis` or only the id, means this cluster.
-#[must_use]
 pub fn same_cluster(named: &str, ours: &ClusterId) -> bool {
     named == ours.id || named == ours.to_string()
 }
 
 /// Whether `named`, with or without a genesis, has this cluster id.
-#[must_use]
 pub fn same_cluster_id(named: &str, id: &str) -> bool {
     named.split('#').next() == Some(id)
 }
 
 /// Parses a genesis, alone or as `id#genesis`.
-#[must_use]
 pub fn parse_genesis(text: &str) -> Option<Genesis> {
     let with_id = if text.contains('#') { text.to_owned() } else { format!("any#{text}") };
     with_id.parse::<ClusterId>().ok().map(|cluster| cluster.genesis)

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use kernel::base::id::{NodeId, ParseIdError, Signature};
 use kernel::signed::Proof;
+use kernel::{NodeId, ParseIdError, Signature};
 use serde::{Deserialize, Serialize};
 
 use crate::problem::{Code, Problem};
@@ -43,9 +43,6 @@ pub struct EnvelopeSignature {
 
 impl Envelope {
     /// Decodes the payload and the signatures, and verifies nothing. `signatures` is the number that the type needs.
-    ///
-    /// # Errors
-    /// `bad_envelope`, `wrong_type` or `weak_key`.
     pub fn to_proof(&self, payload_type: &str, signatures: RangeInclusive<usize>) -> Result<Proof, Problem> {
         if !signatures.contains(&self.signatures.len()) {
             let expected = match signatures.into_inner() {

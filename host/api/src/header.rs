@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use kernel::base::id::{ClusterId, NodeId};
 use kernel::base::limits::{RECORD_BODY, RECORD_HEADER};
 use kernel::records::record::Record;
+use kernel::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -52,7 +52,6 @@ impl fmt::Display for BadRecord {
 
 impl Header {
     /// Builds a payload: this header, a newline and the body.
-    #[must_use]
     pub fn payload(&self, body: &[u8]) -> Vec<u8> {
         // Serializing text and numbers cannot fail.
         let mut payload = serde_json::to_vec(self).unwrap_or_default();
@@ -63,9 +62,6 @@ impl Header {
 }
 
 /// Reads a record's first line, and checks its cluster and the size of the body.
-///
-/// # Errors
-/// [`BadRecord`].
 pub fn read(record: &Record, cluster: &ClusterId) -> Result<Header, BadRecord> {
     let header = parse(record.header().ok_or(BadRecord::NoHeader)?)?;
     if header.cluster != cluster.to_string() {
@@ -92,9 +88,6 @@ fn parse(line: &[u8]) -> Result<Header, BadRecord> {
 
 /// Creates a record whose author is this node. The record has no signature of its own, because the node's signature
 /// over the forward covers it.
-///
-/// # Errors
-/// The system's random number generator failed.
 pub fn create_record(
     author: NodeId,
     cluster: &ClusterId,
@@ -111,9 +104,6 @@ pub fn create_record(
 }
 
 /// Creates a random nonce of 32 hex digits.
-///
-/// # Errors
-/// The system's random number generator failed.
 pub fn random_nonce() -> Result<String, getrandom::Error> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes)?;
@@ -122,7 +112,7 @@ pub fn random_nonce() -> Result<String, getrandom::Error> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Genesis;
+    use kernel::Genesis;
 
     use super::*;
 

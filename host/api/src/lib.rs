@@ -12,16 +12,6 @@
 //!
 //! The command line also reads the answers of older nodes. A new field is therefore an `Option`, or has
 //! `#[serde(default)]`. With `#[schema(required = true)]`, the description still says that this release sends it.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use crate::text::format_utc;
 pub use config::Kind;
-use kernel::base::id::{Digest, NodeId};
 use kernel::base::plain;
-use kernel::base::standing::Standing;
+use kernel::{Digest, NodeId, Standing};
 use serde::Serialize;
 
 pub mod condition;
@@ -38,7 +37,6 @@ pub struct Notification {
 
 impl Notification {
     /// Creates a notification that is not about one node.
-    #[must_use]
     pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
         let text = plain::line(text).into_owned();
         let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
@@ -54,20 +52,17 @@ impl Notification {
 }
 
 /// The page with a node's explanation in the console at `super_url`.
-#[must_use]
 pub fn node_page(super_url: &str, node: &str) -> String {
     format!("{super_url}/#/nodes/{node}")
 }
 
 /// The rest of a reason that begins with the standing, as those of policies often do. It continues "is warned" without
 /// repeating it: " after 2 misses" for "warned after 2 misses".
-#[must_use]
 pub fn without_standing<'a>(standing: &str, reason: &'a str) -> Option<&'a str> {
     reason.strip_prefix(standing).filter(|rest| rest.is_empty() || rest.starts_with([' ', ':', ',', ';']))
 }
 
 /// A reason as it follows "is warned" or another standing: [`without_standing`], or else after a colon.
-#[must_use]
 pub fn after_standing(standing: &str, reason: Option<&str>) -> String {
     let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { return String::new() };
     without_standing(standing, reason).map_or_else(|| format!(": {reason}"), Into::into)

@@ -29,7 +29,6 @@ pub struct PayloadKind {
 
 impl PayloadKind {
     /// The kind with this `payloadType`.
-    #[must_use]
     pub fn find(payload_type: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.payload_type == payload_type)
     }

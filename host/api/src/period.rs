@@ -29,9 +29,6 @@ impl Period {
     }
 
     /// Like [`Period::parse`], with the days and months of a time zone.
-    ///
-    /// # Errors
-    /// As [`Period::parse`].
     pub fn parse_in(from: Option<&str>, to: Option<&str>, zone: &TimeZone) -> Result<Self, Problem> {
         let from_ms = from.map_or(Ok(0), |text| parse_time("from", text, zone, false))?;
         let to_ms = to.map_or(Ok(u64::MAX), |text| parse_time("to", text, zone, true))?;
@@ -42,7 +39,6 @@ impl Period {
     }
 
     /// Whether a time is in the period.
-    #[must_use]
     pub const fn contains(&self, ms: u64) -> bool {
         self.from_ms <= ms && ms < self.to_ms
     }

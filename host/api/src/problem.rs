@@ -6,8 +6,8 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use kernel::Rejection;
 use kernel::base::format::format_duration;
-use kernel::machine::outcome::Rejection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
@@ -67,13 +67,11 @@ impl Problem {
     }
 
     /// Creates a problem whose detail is the cause from the table.
-    #[must_use]
     pub fn of(code: Code) -> Self {
         Self::new(code, code.row().cause)
     }
 
     /// Converts the rejection of a signed payload. If the payload's expiry is invalid, the detail includes by how much.
-    #[must_use]
     pub fn of_signed(reject: Rejection, expires_ms: u64) -> Self {
         let deviation = if let Rejection::Expired { now_ms } = &reject {
             format!("it expired {} ago", format_duration(now_ms.saturating_sub(expires_ms)))
@@ -87,7 +85,6 @@ impl Problem {
     }
 
     /// Creates the error for a change that is based on an outdated read. `etag` is the current tag of `resource`.
-    #[must_use]
     pub fn changed(etag: String, resource: &str) -> Self {
         Self::new(Code::Changed, format!("{resource} changed since you read it: nothing was done")).with("etag", etag)
     }
@@ -107,14 +104,12 @@ impl Problem {
     }
 
     /// The detail and the hint in one line.
-    #[must_use]
     pub fn summary(&self) -> String {
         let ProblemView { detail, hint, .. } = self.view(None);
         if hint.is_empty() { detail } else { format!("{detail}; {hint}") }
     }
 
     /// The JSON body. `instance` is the request's id.
-    #[must_use]
     pub fn view(&self, instance: Option<&str>) -> ProblemView {
         let row = self.code.row();
         ProblemView {
@@ -130,7 +125,6 @@ impl Problem {
     }
 
     /// The HTTP response. `instance` is the request's id, if known.
-    #[must_use]
     pub fn response(self, instance: Option<&str>) -> Response {
         let status = StatusCode::from_u16(self.code.row().status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, Json(self.view(instance))).into_response();
@@ -166,7 +160,6 @@ pub struct ProblemTable {
 }
 
 /// The table of codes, as returned by `GET /v1/problems`.
-#[must_use]
 pub fn table() -> ProblemTable {
     ProblemTable { problems: Code::ALL.iter().map(|code| code.row()).collect() }
 }
@@ -202,14 +195,14 @@ mod tests {
         let refusals = [
             HelloRejection::WrongCluster { ours: "lab#00".into(), ancestors: Vec::new() },
             HelloRejection::Outdated { accept: ">=0.1".into() },
-            HelloRejection::Banned { until: kernel::base::id::RoundId(9), until_ms: 9_000, reason: "5 misses".into() },
+            HelloRejection::Banned { until: kernel::RoundId(9), until_ms: 9_000, reason: "5 misses".into() },
             HelloRejection::PortMismatch { declared: 1, seen: 2 },
             HelloRejection::PortTaken,
             HelloRejection::NotAdmitted(AdmissionError::NotInvited),
             HelloRejection::NotAdmitted(AdmissionError::UnknownInvitation),
             HelloRejection::NotAdmitted(AdmissionError::UsedInvitation),
             HelloRejection::NotAdmitted(AdmissionError::Expelled),
-            HelloRejection::NotAdmitted(AdmissionError::Replaced(kernel::base::id::NodeId([1; 32]))),
+            HelloRejection::NotAdmitted(AdmissionError::Replaced(kernel::NodeId([1; 32]))),
             HelloRejection::Busy { retry_ms: 5 },
             HelloRejection::Full { what: "the queue".into(), retry_ms: 5 },
             HelloRejection::SlowDown { retry_ms: 5 },

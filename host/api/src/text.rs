@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use kernel::policies::decide::Slot;
 
 /// The command that saves a failed policy call as a test case.
@@ -17,7 +17,6 @@ pub fn format_utc(ms: u64) -> String {
 }
 
 /// Reads a time with its offset: RFC 3339, or with a space before the offset, or with `UTC` or `GMT` as the offset.
-#[must_use]
 pub fn parse_time(text: &str) -> Option<Timestamp> {
     text.parse().ok().or_else(|| {
         let in_utc = ["UTC", "utc", "GMT", "Z"].into_iter().find_map(|name| text.strip_suffix(name));

@@ -63,9 +63,7 @@ pub use history::{
 };
 pub use incident::IncidentView;
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView};
-use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::command::{AuthMethod, Ip};
-use kernel::machine::state::State;
+use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, current_key, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
@@ -107,20 +105,17 @@ pub fn to_json<T: Serialize>(view: &T) -> Value {
 }
 
 /// The text; `None` if it is empty.
-#[must_use]
 pub fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_string())
 }
 
 /// The round number; `None` for round 0, which stands for no round.
-#[must_use]
 pub const fn nonzero_round(round: RoundId) -> Option<u64> {
     if round.0 == 0 { None } else { Some(round.0) }
 }
 
 /// The display name of a member or super; `None` if it has none or is unknown. History names a member by the key of its
 /// time, so a replaced key has the name of its successor.
-#[must_use]
 pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
     let member = state.members.get(node).or_else(|| state.members.get(&current_key(node, state)));
     let member = member.map(|member| member.profile.name.as_str());
@@ -129,7 +124,6 @@ pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
 }
 
 /// Formats an IP address.
-#[must_use]
 pub fn format_ip(ip: &Ip) -> String {
     match ip {
         Ip::V4(bytes) => IpAddr::V4(Ipv4Addr::from(*bytes)).to_string(),
@@ -138,7 +132,6 @@ pub fn format_ip(ip: &Ip) -> String {
 }
 
 /// The name of an operator's authentication method.
-#[must_use]
 pub const fn operator_name(by: AuthMethod) -> &'static str {
     match by {
         AuthMethod::Token => "token",

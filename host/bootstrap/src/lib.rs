@@ -2,16 +2,6 @@
 //! requests it.
 //!
 //! A cluster works without bootstrap nodes, but then each new node must know the address of a super.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 mod grpc;

@@ -3,16 +3,6 @@
 //!
 //! This crate has the demo, and the commands for operators and for authors of policies. The commands that the owner of
 //! a follower also needs, and the client for the REST API, are in the crate `pingward-commands`.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 mod commands;

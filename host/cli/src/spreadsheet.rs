@@ -248,9 +248,6 @@ fn trim_before_quotes(line: &str, separator: char) -> String {
 ///
 /// `1.250` and `1,250` are rejected, because they are 1250 in some regions and a fraction in others. The separator of
 /// the columns does not tell: some programs write decimal commas in quotes between commas.
-///
-/// # Errors
-/// [`NumberError`].
 pub fn whole_number(text: &str) -> Result<i128, NumberError> {
     let compact = text.trim().replace('_', "");
     let (is_negative, digits) = match compact.strip_prefix(['-', '\u{2212}']) {

@@ -18,7 +18,6 @@ use crate::text::{fit_terminal, print, print_coloured};
 use crate::{help, lists, renaming};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
-#[must_use]
 pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
     if let Some(commit) = program.build.commit {
         rest::metrics::COMMIT.get_or_init(|| commit);

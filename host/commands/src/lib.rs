@@ -24,16 +24,6 @@
 //!   does.
 //! - Commands are blocking functions, and other public functions return boxed futures. The body of a public `async fn`
 //!   would be compiled again in each crate that polls it. Only thin generic wrappers are exempt.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod client;

@@ -2,7 +2,7 @@
 
 use config::{Config, PolicySource, Role};
 use futures_util::future::BoxFuture;
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::decide::Slot;
 use server::Options;
 

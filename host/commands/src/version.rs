@@ -1,8 +1,7 @@
 //! The facts about this build, which `version` and `--version` show.
 
 use clap::Args;
-use kernel::base::id::ProtocolVersion;
-use kernel::machine::features::FeatureLevel;
+use kernel::{FeatureLevel, ProtocolVersion};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;

@@ -3,16 +3,6 @@
 //!
 //! Every component that is not built into the binary is compiled in the child, even one that the config file names: it
 //! may be somebody else's code.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod replay;
@@ -20,7 +10,7 @@ pub mod replay;
 use std::path::{Path, PathBuf};
 
 use config::builtin;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use net::keys::NodeKey;
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
 
@@ -38,14 +28,12 @@ const SELF: &str = "/proc/self/exe";
 
 /// A compiler in a child process, for a node. The running program must support [`COMMAND`], as `pingward` does, because
 /// the child runs the same program.
-#[must_use]
 pub fn node_compiler() -> Compiler {
     compiler_with(CompileLimits::default())
 }
 
 /// A compiler for a policy author. It uses more threads, because the author waits for the result and this machine runs
 /// no rounds.
-#[must_use]
 pub fn author_compiler() -> Compiler {
     let threads = std::thread::available_parallelism().map_or(1, |all| all.get().min(MAX_AUTHOR_THREADS));
     compiler_with(CompileLimits { threads: u8::try_from(threads).unwrap_or(1), ..CompileLimits::default() })
@@ -60,7 +48,6 @@ fn compiler_with(limits: CompileLimits) -> Compiler {
 
 /// The cache in a node's data folder. The key that authenticates it is derived from the node's own key, so there is no
 /// second secret to protect. A cache that was copied to another node is not valid there.
-#[must_use]
 pub fn cache(data_dir: &Path, key: &NodeKey) -> Cache {
     Cache::new(data_dir.join(FOLDER), key.derive(PURPOSE), |file, why| {
         tracing::warn!(file = %file.display(), why, "ignoring a cached policy; compiling it again");

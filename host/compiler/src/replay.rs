@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
-use kernel::base::id::Digest;
-use kernel::machine::state::State;
 use kernel::policies::decide::{LimitSettings, Policy};
 use kernel::replay::audit::Policies;
+use kernel::{Digest, State};
 use policy::{Engine, Findings, PreparedPolicy};
 
 /// Time limit of a call, ms. The cluster's limit does not apply, because this machine may be slower than the leader.

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use kernel::base::id::{NodeId, ParseIdError};
 use kernel::base::text::trim_copied;
+use kernel::{NodeId, ParseIdError};
 
 /// A node's address, optionally with the key that the node must prove.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,7 +19,6 @@ use crate::{
 impl Config {
     /// The defaults of a role, for nodes that run inside another process without a file. They listen on loopback, on
     /// any free port.
-    #[must_use]
     pub fn in_memory(role: Role, name: &str, data_dir: &Path) -> Self {
         let values = Values::default();
         let defaults = Self::from_values(role, &values);

@@ -66,14 +66,12 @@ pub const ALL: [Builtin; 6] = [
 ];
 
 /// Finds a builtin policy by its name.
-#[must_use]
 pub fn find(name: &str) -> Option<&'static Builtin> {
     ALL.iter().find(|builtin| builtin.name == name)
 }
 
 /// The default policy of a slot: the last target of an automatic rollback. The slot `check` has none, because only the
 /// operator knows which service the members provide.
-#[must_use]
 pub const fn for_slot(slot: Slot) -> Option<&'static Builtin> {
     match slot {
         Slot::Reward => Some(&REWARD),

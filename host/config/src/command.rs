@@ -21,7 +21,6 @@ impl CommandLine {
     pub const START_HINT: &str = "name an executable file, and each argument separately";
 
     /// `None` if there are no words. The program runs in `folder`, and a path with a slash is relative to that folder.
-    #[must_use]
     pub fn new(words: &[String], folder: &Path) -> Option<Self> {
         let (program, arguments) = words.split_first()?;
         Some(Self { program: program.clone(), arguments: arguments.to_vec(), folder: Path::new(".").join(folder) })

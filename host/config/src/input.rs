@@ -46,9 +46,6 @@ impl<R> Limited<R> {
 
 impl<R: Read> Limited<R> {
     /// Reads the whole source.
-    ///
-    /// # Errors
-    /// Any I/O error, or the source is over the limit.
     pub fn into_bytes(mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         self.read_to_end(&mut bytes)?;
@@ -80,21 +77,16 @@ impl<R: BufRead> BufRead for Limited<R> {
 }
 
 /// Whether reading failed because of a limit.
-#[must_use]
 pub fn is_too_large(error: &io::Error) -> bool {
     error.kind() == ErrorKind::FileTooLarge
 }
 
 /// How to fix the file, if reading failed because it is not text.
-#[must_use]
 pub fn text_hint(error: &io::Error) -> Option<&'static str> {
     error.get_ref()?.downcast_ref::<DecodeError>().map(DecodeError::hint)
 }
 
 /// Opens a file, pipe or device. A file over the limit is rejected without reading it.
-///
-/// # Errors
-/// Any I/O error, or the file is over the limit.
 pub fn open(path: &Path, max_bytes: u64) -> io::Result<Limited<File>> {
     let file = Limited::new(File::open(path)?, "the file", max_bytes);
     let metadata = file.source.metadata()?;
@@ -103,25 +95,16 @@ pub fn open(path: &Path, max_bytes: u64) -> io::Result<Limited<File>> {
 }
 
 /// Reads a whole file.
-///
-/// # Errors
-/// Any I/O error, or the file is over the limit.
 pub fn read_bytes(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     open(path, max_bytes)?.into_bytes()
 }
 
 /// Reads a whole text file, which may have a byte-order mark or be UTF-16.
-///
-/// # Errors
-/// Any I/O error, or the file is over the limit or is not text.
 pub fn read_text(path: &Path, max_bytes: u64) -> io::Result<String> {
     TextPieces::new(open(path, max_bytes)?).collect()
 }
 
 /// Reads a line with its end. The result is empty at the end of the source. Bytes that are not UTF-8 are replaced.
-///
-/// # Errors
-/// Any I/O error, or the line is over the limit.
 pub fn read_line(source: &mut impl BufRead, max_bytes: u64) -> io::Result<String> {
     let (mut source, mut line) = (Limited::new(source, "the line", max_bytes), Vec::new());
     source.read_until(b'\n', &mut line)?;

@@ -29,9 +29,6 @@ pub enum JsonError {
 }
 
 /// Converts a config from JSON to its canonical form.
-///
-/// # Errors
-/// [`JsonError`].
 pub fn canonical(json: &str) -> Result<String, JsonError> {
     // The input may be longer than the canonical form, because it can have spaces and escaped characters.
     if json.len() > 4 * CONFIG_BYTES {

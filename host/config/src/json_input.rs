@@ -34,7 +34,6 @@ impl fmt::Display for JsonInputError {
 impl JsonInputError {
     /// Explains an error of the parser. Only syntax errors get a hint: in valid JSON, the parser's message names the
     /// field.
-    #[must_use]
     pub fn new(text: &str, error: &serde_json::Error) -> Self {
         if error.is_data() {
             return Self { message: error.to_string(), hint: None };
@@ -69,9 +68,6 @@ fn syntax_hint(text: &str, position: usize, error: &serde_json::Error) -> Option
 
 /// Reads a JSON object. Other values are rejected: serde would also accept an array of the fields' values, in an order
 /// that the client had to guess. Text without content counts as `{}`.
-///
-/// # Errors
-/// [`JsonInputError`].
 pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonInputError> {
     let text = decode(bytes)
         .map_err(|error| JsonInputError { message: error.to_string(), hint: Some(error.hint().into()) })?;

@@ -17,10 +17,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ipnet::IpNet;
+use kernel::Settings;
 use kernel::base::limits::{PONG_ADDRESS_CHARS, REASON_BYTES, SUPER_FOLLOWERS};
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::service::{NAME_BYTES, Service};
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 use toml::de::DeValue;
 

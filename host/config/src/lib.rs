@@ -12,16 +12,6 @@
 //! users' files ([`input`]).
 //!
 //! Invariant: no TOML type leaves this crate.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod builtin;

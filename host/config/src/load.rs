@@ -7,7 +7,6 @@ use crate::schema::schema;
 use crate::{Config, ConfigError, ConfigProblem, SourceLocation, build, input};
 
 /// The environment variables of this process that override config keys.
-#[must_use]
 pub fn environment() -> Vec<(String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.to_string_lossy().into_owned())))
@@ -16,9 +15,6 @@ pub fn environment() -> Vec<(String, String)> {
 }
 
 /// Reads and checks a config file, with the overrides in `env`.
-///
-/// # Errors
-/// [`ConfigError`] with all problems.
 pub fn load(path: &Path, env: &[(String, String)]) -> Result<Config, ConfigError> {
     parse(path, &read_source(path)?, env)
 }
@@ -48,17 +44,11 @@ fn read_source(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Like [`load`], for text that was already read.
-///
-/// # Errors
-/// [`ConfigError`].
 pub fn parse(path: &Path, source: &str, env: &[(String, String)]) -> Result<Config, ConfigError> {
     build::build(&mut Values::read(path, source, env))
 }
 
 /// Like [`load`], but also checks that all component files exist, because a new cluster needs them.
-///
-/// # Errors
-/// [`ConfigError`], also for missing component files.
 pub fn load_complete(path: &Path, env: &[(String, String)]) -> Result<Config, ConfigError> {
     let config = load(path, env)?;
     if config.missing_components.is_empty() { Ok(config) } else { Err(ConfigError::new(config.missing_components)) }
@@ -76,9 +66,6 @@ pub struct EffectiveValue {
 }
 
 /// Every key that the file's role reads, with its value and its source.
-///
-/// # Errors
-/// The same as [`load`].
 pub fn explain(path: &Path, env: &[(String, String)]) -> Result<Vec<EffectiveValue>, ConfigError> {
     let mut values = Values::read(path, &read_source(path)?, env);
     let role = build::build(&mut values)?.role;

@@ -22,7 +22,6 @@ pub struct NotifyConfig {
 
 impl NotifyConfig {
     /// Whether notifications of this kind are sent.
-    #[must_use]
     pub fn wants(&self, kind: Kind) -> bool {
         self.kinds.is_empty() || self.kinds.iter().any(|name| name == kind.name())
     }
@@ -45,9 +44,6 @@ pub enum WebhookUrlError {
 
 impl WebhookUrl {
     /// Reads a URL.
-    ///
-    /// # Errors
-    /// [`WebhookUrlError`].
     pub fn parse(text: &str) -> Result<Self, WebhookUrlError> {
         let uri: Uri = trim_copied(text).parse().map_err(|_| WebhookUrlError::NotHttp)?;
         let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
@@ -65,7 +61,6 @@ impl WebhookUrl {
     }
 
     /// The complete URL, which must not appear in any message.
-    #[must_use]
     pub const fn expose(&self) -> &Uri {
         &self.0
     }
@@ -122,7 +117,6 @@ macro_rules! kinds {
             pub const NAMES: &'static [&'static str] = &[$($name),*];
 
             /// The name in the config and in JSON.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)*

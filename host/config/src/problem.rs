@@ -45,7 +45,6 @@ pub enum SourceLocation {
 
 impl SourceLocation {
     /// Converts a byte range in the file's text to a line and column.
-    #[must_use]
     pub fn of(file: &Path, source: &str, span: &Range<usize>) -> Self {
         let start = char_start(source, span.start);
         let before = source.get(..start).unwrap_or_default();
@@ -87,7 +86,6 @@ impl fmt::Display for SourceLocation {
 
 impl ConfigError {
     /// The problems in the order of the file.
-    #[must_use]
     pub fn new(mut problems: Vec<ConfigProblem>) -> Self {
         problems.sort_by_key(|problem| problem.location.sort_key());
         Self { problems }

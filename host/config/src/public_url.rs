@@ -24,9 +24,6 @@ pub enum PublicUrlError {
 
 /// Checks a public URL, and returns it without a slash at its end. The result has no character that means anything in
 /// a chat, a terminal or HTML, so it needs no escaping.
-///
-/// # Errors
-/// [`PublicUrlError`].
 pub fn parse_public_url(text: &str) -> Result<String, PublicUrlError> {
     let (scheme, rest) = text.trim().split_once("://").ok_or(PublicUrlError::Scheme)?;
     let scheme = scheme.to_ascii_lowercase();
@@ -54,7 +51,6 @@ pub fn parse_public_url(text: &str) -> Result<String, PublicUrlError> {
 impl Config {
     /// The URL that a super announces: `rest.public_url`, or else that of its REST listener `rest`. `address` is the
     /// `host:port` at which other nodes reach the super. `None` if those nodes cannot reach the listener.
-    #[must_use]
     pub fn announced_url(&self, rest: SocketAddr, address: &str) -> Option<String> {
         if self.public_url.is_some() {
             return self.public_url.clone();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kernel::base::text::lookalike_in_line;
-use kernel::machine::settings::edit_distance;
+use kernel::edit_distance;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

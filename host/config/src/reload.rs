@@ -16,7 +16,6 @@ impl Config {
     }
 
     /// The node settings whose value differs in `new`. Changes to them apply only after a restart.
-    #[must_use]
     pub fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
         let service = |config: &Self| config.service.clone().unwrap_or_default();
         let (old_service, new_service) = (service(self), service(new));

@@ -22,7 +22,6 @@ impl Role {
     pub const NAMES: [&'static str; 4] = ["super", "follower", "validator", "bootstrap"];
 
     /// `None` for the roles that anybody may take.
-    #[must_use]
     pub const fn trusted(self) -> Option<TrustedRole> {
         match self {
             Self::Super => Some(TrustedRole::Super),

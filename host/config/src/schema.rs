@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use kernel::machine::settings::{SettingKey, Settings};
+use kernel::{SettingKey, Settings};
 
 use crate::{Role, keys};
 
@@ -62,13 +62,11 @@ pub enum ListKind {
     Ports,
     /// A program and its arguments.
     Command,
-    /// Kinds of notifications.
     Notifications,
 }
 
 impl Kind {
     /// The accepted values in words, for error messages.
-    #[must_use]
     pub fn expected(self) -> String {
         match self {
             Self::Text(kind) => kind.expected(),
@@ -83,7 +81,6 @@ impl Kind {
     }
 
     /// Whether `value` can be written to the file as it is: it has quotes already, or this kind needs none.
-    #[must_use]
     pub fn is_bare(self, value: &str) -> bool {
         value.starts_with(['"', '\'']) || !matches!(self, Self::Text(_))
     }
@@ -128,7 +125,6 @@ pub enum Scope {
 
 impl Scope {
     /// The words that `init` appends to the key's description.
-    #[must_use]
     pub const fn description(self) -> &'static str {
         match self {
             Self::Node => "node setting",
@@ -156,20 +152,17 @@ pub struct ConfigKey {
 
 impl ConfigKey {
     /// The section, such as `policy.reward`.
-    #[must_use]
     pub fn section(&self) -> &str {
         self.name.rsplit_once('.').map_or("", |(section, _)| section)
     }
 
     /// The name inside its section.
-    #[must_use]
     pub fn key(&self) -> &str {
         self.name.rsplit_once('.').map_or(self.name.as_str(), |(_, key)| key)
     }
 }
 
 /// Every key, in the order of the file.
-#[must_use]
 pub fn schema() -> &'static [ConfigKey] {
     static SCHEMA: LazyLock<Vec<ConfigKey>> = LazyLock::new(|| {
         let mut all = keys::describe();

@@ -10,7 +10,6 @@ const WIDTH: usize = 118;
 
 /// Writes the config file for a role. It sets the keys in `values`, which are TOML; the other keys are comments with
 /// their defaults.
-#[must_use]
 pub fn render(role: Role, values: &BTreeMap<&str, String>) -> String {
     let mut out = format!(
         "# Config of a pingward {role}, with every key that a {role} reads. A line `# key = value` shows a default:\n\

@@ -1,9 +1,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kernel::base::id::NodeId;
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
+use kernel::{NodeId, Settings};
 
 use super::*;
 

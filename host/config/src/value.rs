@@ -4,10 +4,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use kernel::base::id::is_name;
 use kernel::base::text::trim_copied;
-use kernel::machine::settings::Settings;
 use kernel::members::is_printable;
+use kernel::{Settings, is_name};
 use toml::Spanned;
 use toml::de::DeValue;
 

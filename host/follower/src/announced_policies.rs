@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 
 use api::events::PolicyEvent;
 use api::view::{ComingRule, RuleView, RulesView, SlotRules, non_empty};
-use kernel::base::id::{Digest, LogIndex, RoundId};
-use kernel::machine::outcome::PolicyEventKind;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, LogIndex, PolicyEventKind, RoundId};
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};
 
 /// The policies that supers have sent.
@@ -31,7 +30,6 @@ pub struct KnownSlot {
     pub change: Option<ScheduledChange>,
 }
 
-/// A scheduled change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduledChange {
     /// The change as the super sent it.
@@ -52,7 +50,6 @@ pub struct NoticePeriod {
 /// A change of a slot's policy, reported in the log and as an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyChange {
-    /// The slot.
     pub slot: Slot,
     /// The policy that the change is about; `None` = none, the slot is neutral.
     pub policy: Option<PolicyName>,
@@ -65,11 +62,9 @@ pub struct PolicyChange {
 /// The kinds of [`PolicyChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PolicyChangeKind {
-    /// The policy is scheduled.
     Scheduled(Option<ScheduledKind>, NoticePeriod),
     /// A scheduled policy was cancelled.
     Cancelled,
-    /// The policy is active.
     Active,
 }
 
@@ -93,7 +88,6 @@ impl PolicyChange {
     }
 
     /// The name of this change in the API. A super's event for the same change has the same name.
-    #[must_use]
     pub const fn name(&self) -> &'static str {
         match (self.kind, &self.policy) {
             (PolicyChangeKind::Scheduled(None, _), _) => ScheduledKind::Scheduled.name(),
@@ -105,7 +99,6 @@ impl PolicyChange {
     }
 
     /// The notice of a scheduled change; `None` for other changes.
-    #[must_use]
     pub const fn notice(&self) -> Option<NoticePeriod> {
         match self.kind {
             PolicyChangeKind::Scheduled(_, notice) => Some(notice),
@@ -154,7 +147,6 @@ impl KnownPolicies {
     }
 
     /// The policies of a slot; `None` = no super has sent them.
-    #[must_use]
     pub fn slot(&self, slot: Slot) -> Option<&KnownSlot> {
         self.slots.get(&slot)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use kernel::base::plain;
 use kernel::checks::result::CheckOutcome;
 use wire::message::OwnChecks;

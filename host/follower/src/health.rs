@@ -26,13 +26,11 @@ pub enum Health {
 }
 
 impl Health {
-    #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(self, Self::Passing { .. })
     }
 
     /// Why the follower answers no pings; `None` if it answers.
-    #[must_use]
     pub fn problem(&self) -> Option<String> {
         match self {
             Self::Pending => Some("the health command has not ended yet".into()),

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use api::view::IncidentView;
 use config::{PeerAddress, parse_address};
-use kernel::base::id::{NodeId, RoundId};
-use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
+use kernel::{NodeId, RoundId, Standing};
 use net::call::{CallError, answer_within};
 use net::dial::Dialer;
 use net::json_file::JsonFile;

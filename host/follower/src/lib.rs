@@ -7,16 +7,6 @@
 //! A Rust service can run a follower in its own process with [`start_node`]; `examples/embed.rs` shows how.
 //!
 //! Invariant: this crate needs neither WebAssembly nor Raft, so that the owners' program stays small.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod announced_policies;
@@ -38,9 +28,6 @@ pub use server::{Node, Options, Starting};
 pub use start::{FollowerOptions, start};
 
 /// Starts a follower in this process, and returns when its API is available. It needs a runtime of tokio.
-///
-/// # Errors
-/// An error whose message says what is missing or wrong, where, and how to fix it.
 pub fn start_node(config: Config, options: Options) -> Starting {
     Node::start(config, options, Arc::new(|base| start(base, FollowerOptions::default())))
 }

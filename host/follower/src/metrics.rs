@@ -1,11 +1,12 @@
 //! The series of a follower: whether it is pinged and paid, and if not, why.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -36,12 +37,12 @@ impl FollowerMetrics {
 
     /// Records that a ping arrived. `interval` is the length of a round.
     pub fn record_ping(&self, at: Instant, interval: Duration) {
-        *self.last_ping.lock().unwrap_or_else(PoisonError::into_inner) = Some((at, interval));
+        *self.last_ping.lock() = Some((at, interval));
     }
 
     /// Whole rounds since the last ping; `None` before the first ping.
     fn rounds_since_ping(&self, now: Instant) -> Option<u64> {
-        let (at, interval) = (*self.last_ping.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (at, interval) = (*self.last_ping.lock())?;
         u64::try_from(now.saturating_duration_since(at).as_millis() / interval.as_millis().max(1)).ok()
     }
 

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use api::notify::condition::Condition;
 use api::notify::{Kind, Notification, Sink, Subject};
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use kernel::{NodeId, Standing};
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use serde::{Deserialize, Serialize};
@@ -156,10 +155,8 @@ fn offline_cause(view: &FollowerView) -> String {
 mod tests {
     use std::sync::{Arc, mpsc};
 
-    use kernel::base::id::RoundId;
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::MemberStatus;
     use kernel::round::Presence;
+    use kernel::{MemberStatus, Points, RoundId};
     use wire::message::FollowerStatus;
 
     use super::*;

@@ -10,7 +10,7 @@ use api::view::{Check, HealthView, MaintenanceWindow, MemberChecks, ServiceView,
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use kernel::members::HelloRejection;
 use net::cluster_time::system_time_ms;
 use records::RecordsPart;
@@ -97,7 +97,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
         earned: last_status.map(|last| last.status.earned.0),
         wallet: last_status.map(|last| last.status.wallet.0),
-        warning: last_status.and_then(|last| last.warning.clone()),
+        warning: last_status.and_then(|last| last.warning.as_ref().map(|warning| warning.text.clone())),
         earliest_return: last_status.and_then(|last| last.until_ms),
         presence: last_status.and_then(|last| last.status.presence.name()).map(Into::into),
         rules: follower.policies.as_ref().map(KnownPolicies::view),

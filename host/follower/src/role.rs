@@ -14,20 +14,21 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex};
 
 use api::view::IncidentView;
 use config::PeerAddress;
 use futures_util::future::try_join_all;
-use kernel::base::id::{ClusterId, NodeId, ProtocolVersion};
 use kernel::base::random::Random;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
+use kernel::{ClusterId, NodeId, ProtocolVersion};
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
 use net::platform::Platform;
+use parking_lot::Mutex;
 use rest::bus::Events;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -141,13 +142,11 @@ impl server::SuperLinks for FollowerView {
 
 impl FollowerView {
     /// Whether this node is attached to at least one super.
-    #[must_use]
     pub fn is_attached(&self) -> bool {
         self.supers.iter().any(|link| link.attached)
     }
 
     /// The URL of a super's API and console. A super that this node is attached to is preferred, because it is up.
-    #[must_use]
     pub fn super_url(&self) -> Option<&str> {
         let is_attached = |key: NodeId| self.supers.iter().any(|link| link.attached && link.key == Some(key));
         let preferred = self.super_urls.iter().find(|(key, _)| is_attached(*key));
@@ -155,7 +154,6 @@ impl FollowerView {
     }
 
     /// The last reported checks of its service; `None` if checks are off.
-    #[must_use]
     pub fn checks(&self) -> Option<&OwnChecks> {
         self.status.as_ref()?.checks.as_ref()
     }
@@ -208,7 +206,6 @@ impl FollowerFaults {
         self.current.send_modify(change);
     }
 
-    #[must_use]
     pub fn current(&self) -> Faults {
         *self.current.borrow()
     }

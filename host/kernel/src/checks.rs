@@ -13,8 +13,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::machine::features::FeatureLevel;
-use crate::machine::state::State;
+use crate::{FeatureLevel, State};
 
 pub mod exchange;
 pub mod filter;
@@ -50,7 +49,6 @@ impl CheckMode {
     pub const NAMES: [&str; 3] = ["off", "observe", "enforce"];
 
     /// The mode of the setting's number.
-    #[must_use]
     pub const fn from_number(number: u64) -> Self {
         match number {
             0 => Self::Off,
@@ -60,7 +58,6 @@ impl CheckMode {
     }
 
     /// The name in the config file and the API.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         let [off, observe, enforce] = Self::NAMES;
         match self {
@@ -79,7 +76,6 @@ impl fmt::Display for CheckMode {
 
 impl State {
     /// The mode of the round after the last settled one. A single super can have the setting before it has feature level 5.
-    #[must_use]
     pub fn check_mode(&self) -> CheckMode {
         if self.has_level(FeatureLevel::FIVE) { self.meta.settings.check_mode() } else { CheckMode::Off }
     }

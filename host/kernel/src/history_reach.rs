@@ -7,10 +7,9 @@
 
 use alloc::vec::Vec;
 
-use crate::base::id::RoundId;
 use crate::base::limits::PAYOUT_WAIT_DAYS;
-use crate::machine::state::State;
 use crate::points::payout::Payout;
+use crate::{RoundId, State};
 
 /// The payout period of a cluster that has closed fewer than two payouts.
 const ASSUMED_PERIOD_DAYS: u64 = 31;
@@ -77,7 +76,6 @@ pub struct HistoryDemand {
 
 impl HistoryDemand {
     /// Takes a time that does not depend on the size of the state.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         Self {
             settled: state.meta.settled,
@@ -181,7 +179,6 @@ pub struct Reach {
 
 impl Reach {
     /// Compares history with the needs. `was_too_low` is [`Reach::is_limit_too_low`] of the previous result, if any.
-    #[must_use]
     pub fn of(usage: &HistoryUsage, demand: &HistoryDemand, max_bytes: u64, was_too_low: bool) -> Self {
         let needs = demand.needs(usage.keyframe_rounds);
         let rounds = demand.settled.max(usage.newest).next().0.saturating_sub(usage.oldest.0);
@@ -218,13 +215,11 @@ impl Reach {
     }
 
     /// Whether an operator should raise the limit.
-    #[must_use]
     pub const fn is_limit_too_low(&self) -> bool {
         matches!(self.shortfall, Some(Shortfall::LimitTooLow(_)))
     }
 
     /// The time that a number of rounds take at their present length, ms.
-    #[must_use]
     pub const fn duration_ms(&self, rounds: u64) -> u64 {
         rounds.saturating_mul(self.interval_ms)
     }

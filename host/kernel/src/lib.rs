@@ -16,17 +16,9 @@
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
+// A new command or state must be considered in every rule that it meets.
+#![warn(clippy::wildcard_enum_match_arm)]
 
 extern crate alloc;
 
@@ -47,6 +39,16 @@ pub mod supers;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod time;
+
+// Nearly every file of every crate needs some of these.
+pub use base::id::*;
+pub use base::standing::*;
+pub use base::units::*;
+pub use machine::command::*;
+pub use machine::features::*;
+pub use machine::outcome::*;
+pub use machine::settings::*;
+pub use machine::state::*;
 
 #[cfg(test)]
 mod scripts;

@@ -9,17 +9,16 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, Genesis, MemberNumber, NodeId, ProtocolVersion, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
 use crate::checks::service::ServiceData;
-use crate::machine::command::{Amount, Ip, Join};
-use crate::machine::outcome::{Claimed, Rejection};
 use crate::members::admission::AdmissionError;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
+use crate::{
+    Amount, Claimed, Digest, Genesis, Ip, Join, MemberNumber, NodeId, Points, ProtocolVersion, Rejection, RoundId,
+    Standing,
+};
 
 pub mod admission;
 pub mod join;
@@ -48,7 +47,6 @@ pub enum QueueState {
     /// In the queue from the next settlement.
     #[n(1)]
     Entering,
-    /// In the queue.
     #[n(2)]
     Queued,
     /// In the queue until the next settlement, because the member said goodbye.
@@ -64,13 +62,11 @@ pub enum QueueState {
 
 impl QueueState {
     /// Whether policies and pings include the member: it was in the queue after the last settlement.
-    #[must_use]
     pub const fn is_queued(self) -> bool {
         matches!(self, Self::Queued | Self::Leaving | Self::Outdated)
     }
 
     /// Whether the member is neither in the queue nor entering it.
-    #[must_use]
     pub const fn is_out(self) -> bool {
         matches!(self, Self::Out | Self::OutOutdated)
     }
@@ -296,13 +292,11 @@ pub struct Member {
 
 impl Member {
     /// A new member, out of the queue.
-    #[must_use]
     pub fn new(profile: Profile) -> Self {
         Self { profile: profile.into(), hot: Hot::default() }
     }
 
     /// Whether it answered a ping in the last settled round. An enforced check can still make it down or unknown.
-    #[must_use]
     pub fn has_answered(&self) -> bool {
         self.hot.queue_state.is_queued()
             && (self.hot.presence == Presence::Up || self.profile.without_service_since.is_some())
@@ -328,7 +322,6 @@ impl Member {
 }
 
 /// The network group of an address: its /24 (IPv4) or /64 (IPv6).
-#[must_use]
 pub fn network(ip: &Ip) -> Ip {
     match ip {
         Ip::V4([a, b, c, _]) => Ip::V4([*a, *b, *c, 0]),
@@ -429,7 +422,6 @@ pub enum HelloRejection {
 impl HelloRejection {
     /// How long a member's absence is excused after this rejection, ms, so that it gets no strikes for a fault of the
     /// super. 0 if the member caused the rejection.
-    #[must_use]
     pub const fn excused_ms(&self, interval_ms: u64) -> u64 {
         let retry_ms = match self {
             Self::Busy { retry_ms } | Self::SlowDown { retry_ms } | Self::Full { retry_ms, .. } => *retry_ms,
@@ -450,7 +442,6 @@ impl HelloRejection {
     }
 
     /// The error code in messages, metrics and the API.
-    #[must_use]
     pub const fn code(&self) -> &'static str {
         match self {
             Self::WrongCluster { .. } => "wrong_cluster",
@@ -471,7 +462,6 @@ impl HelloRejection {
 }
 
 /// Whether a text consists of printable ASCII characters, at most `longest` of them.
-#[must_use]
 pub fn is_printable(text: &str, longest: usize) -> bool {
     text.len() <= longest && text.bytes().all(|b| (0x20..0x7f).contains(&b))
 }

@@ -10,16 +10,13 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId, Seat};
 use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
-use crate::machine::command::AuthMethod;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
+use crate::{
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, NodeId,
+    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Seat, State,
+};
 
 pub mod approval;
 pub mod change;
@@ -211,7 +208,6 @@ pub struct ScheduledActivation {
 
 impl ScheduledActivation {
     /// An operator's activation from `round` on.
-    #[must_use]
     pub const fn activation(round: RoundId, policy: Digest) -> Self {
         Self { policy: Some(policy), round, is_rollback: false, emergency: false }
     }
@@ -231,7 +227,6 @@ pub struct SlotState {
 
 impl State {
     /// The policy that decides the round after the last settled one.
-    #[must_use]
     pub fn active(&self, slot: Slot) -> Option<(Digest, &PolicyRow)> {
         let digest = self.slot(slot).row.active?;
         self.policies.get(&digest).map(|row| (digest, row))
@@ -266,7 +261,6 @@ impl State {
     }
 
     /// Number of members whose strikes would start at 0, or be restored, if `policy` became active in the slot.
-    #[must_use]
     pub fn strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
         if slot != Slot::Ban || !self.has_level(FeatureLevel::ONE) || self.would_inherit(slot, policy) {
             return 0;
@@ -276,7 +270,6 @@ impl State {
 
     /// Number of members whose memory would start empty, or be restored, if `policy` became active in the slot. 0 =
     /// `policy` would take over the memory, or there is none.
-    #[must_use]
     pub fn memory_empty(&self, slot: Slot, policy: Digest) -> u64 {
         let is_kept = self.would_inherit(slot, policy);
         if is_kept || self.slot(slot).memory.blocks.is_empty() { 0 } else { self.members.len() as u64 }
@@ -462,7 +455,6 @@ impl SlotRow {
 
     /// Whether a leader should transfer leadership, to distinguish a slow policy from a slow leader. Only the leader
     /// that saw all faults does so. The next leader must first run the policy itself.
-    #[must_use]
     pub fn wants_other_leader(&self, leader: &NodeId) -> bool {
         let saw_all = |leaders: DeadlineLeaders| leaders.first == *leader && !leaders.others;
         self.deadline_leaders.is_some_and(saw_all) && self.deadline_faults >= DEADLINE_FAULTS

@@ -15,8 +15,8 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::base::envelope::verify;
-use crate::base::id::{ClusterId, Digest, NodeId, Signature};
 use crate::base::limits::{APPROVERS, SIGNED_PAYLOAD_BYTES};
+use crate::{ClusterId, Digest, NodeId, Signature};
 
 pub mod forgery;
 mod payloads;

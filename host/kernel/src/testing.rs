@@ -10,19 +10,16 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
 use crate::base::limits::CHUNK_BYTES;
-use crate::machine::command::{
-    Amount, AuthMethod, Chunk, Claim, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Settle,
-    Stage, StartTerm, Super, Transfer, UpdateSupers,
-};
-use crate::machine::features::FeatureLevel;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Description, Policy, Slot};
 use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
+use crate::{
+    Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
+    LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, RoundId, Seat, Settings, Settle, Stage,
+    StartTerm, State, Super, Term, Transfer, UpdateSupers,
+};
 
 mod native_policy;
 

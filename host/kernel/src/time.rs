@@ -13,21 +13,18 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::LogIndex;
 use crate::base::limits::{
     CLOCK_OFF_MS, LARGE_JUMP_MS, REWIND_TOLERANCE_MS, SEATS, STALE_STAMPS_MS, STORED_REWINDS, UNCONFIRMED_JUMP_MS,
     UNCONFIRMED_JUMPS,
 };
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, Meta, State};
 use crate::operator::operate::Decision;
+use crate::{ChangeLogEntry, ChangeSubject, Effects, FeatureLevel, LogIndex, Meta, Rejection, Reply, State};
 
 pub mod clock;
 #[cfg(test)]
 mod tests;
 
-/// See [`Command::AdjustTime`](crate::machine::command::Command::AdjustTime).
+/// See [`Command::AdjustTime`](crate::Command::AdjustTime).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AdjustTime {
     /// The cluster's time before the jump, ms since 1970.
@@ -100,33 +97,28 @@ pub struct TimeCorrections {
 }
 
 /// `to_ms - from_ms`; saturates.
-#[must_use]
 pub fn offset_ms(from_ms: u64, to_ms: u64) -> i64 {
     to_ms.checked_signed_diff(from_ms).unwrap_or(if to_ms > from_ms { i64::MAX } else { -i64::MAX })
 }
 
 impl Meta {
     /// Log index of the last correction of the time; 0 = none.
-    #[must_use]
     pub fn time_changed_at(&self) -> LogIndex {
         self.time.as_ref().map_or(LogIndex(0), |time| time.changed_at)
     }
 
     /// The unconfirmed jumps, oldest first.
-    #[must_use]
     pub fn jumps(&self) -> &[Jump] {
         self.time.as_ref().map_or(&[], |time| &time.jumps)
     }
 
     /// The size of the latest unconfirmed jump that an operator should know of, ms.
-    #[must_use]
     pub fn large_jump_ms(&self) -> Option<i64> {
         let sizes = self.jumps().iter().filter(|jump| !jump.is_checked).map(|jump| jump.size_ms);
         sizes.rev().find(|size_ms| size_ms.unsigned_abs() >= LARGE_JUMP_MS)
     }
 
     /// If the supers have a reason to doubt the cluster's time: the offset that may correct it, ms.
-    #[must_use]
     pub fn suspected_offset_ms(&self) -> Option<i64> {
         // A single super cannot check its jump forward. A jump back only undoes one.
         let jump_ms = self.large_jump_ms().filter(|size_ms| self.seats.len() == 1 && *size_ms > 0);
@@ -134,13 +126,11 @@ impl Meta {
     }
 
     /// See [`ClockOffsets::majority_ms`].
-    #[must_use]
     pub fn majority_offset_ms(&self) -> Option<i64> {
         self.time.as_ref()?.clocks.majority_ms
     }
 
     /// See [`ClockOffsets::differing_ms`].
-    #[must_use]
     pub fn clock_offsets_ms(&self) -> &[i64] {
         self.time.as_ref().map_or(&[], |time| &time.clocks.differing_ms)
     }
@@ -163,7 +153,6 @@ impl Meta {
 
     /// The earliest time to which the cluster may return without an operator, ms since 1970. Whatever is deleted
     /// because of its age must be old by this time.
-    #[must_use]
     pub fn confirmed_ms(&self) -> u64 {
         self.confirmed_at_ms(self.stamp_ms)
     }
@@ -175,7 +164,6 @@ impl Meta {
 
     /// The time by which a row of history is searched: its own, or the target of a later rewind if that is earlier.
     /// Unlike the rows' own times, these never decrease along the log.
-    #[must_use]
     pub fn ordered_ms(&self, index: LogIndex, time_ms: u64) -> u64 {
         let next = self.time.iter().flat_map(|time| &time.rewinds).find(|rewind| index < rewind.index);
         next.map_or(time_ms, |rewind| rewind.to_ms.min(time_ms))

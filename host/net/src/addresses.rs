@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use config::PeerAddress;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 
 /// Whether an address belongs to this super.
 pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAddr) -> bool {
@@ -29,15 +29,11 @@ pub async fn is_own_address(address: &PeerAddress, node: NodeId, grpc: SocketAdd
 }
 
 /// The addresses of this machine's interfaces.
-///
-/// # Errors
-/// When the system does not list them.
 pub fn interface_ips() -> std::io::Result<Vec<IpAddr>> {
     Ok(if_addrs::get_if_addrs()?.iter().map(if_addrs::Interface::ip).collect())
 }
 
 /// The IPv4 address of this machine, if it has exactly one that other machines can use.
-#[must_use]
 pub fn only_ip() -> Option<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().ok()?;
     let mut usable = interfaces.iter().filter(|it| it.ip().is_ipv4() && !it.is_loopback() && !it.is_link_local());

@@ -5,12 +5,13 @@
 //! nothing depends on it, and it is not replicated.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::{PeerAddress, Role};
 use futures_util::future::{BoxFuture, join_all};
-use kernel::base::id::{NodeId, ProtocolVersion};
+use kernel::{NodeId, ProtocolVersion};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use wire::pb::intake_client::IntakeClient;
@@ -41,19 +42,13 @@ pub struct AnnouncedNodes {
 
 impl AnnouncedNodes {
     /// Creates the list of a super, which contains the super itself.
-    #[must_use]
     pub fn of_super(node: NodeId, info: NodeInfo) -> Self {
         Self { own: Some((node, info)), nodes: Arc::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, NodeInfo)>> {
-        // The map is consistent even if a thread panicked.
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores the announcement of a node.
     pub fn insert(&self, node: NodeId, info: NodeInfo) {
-        let mut nodes = self.lock();
+        let mut nodes = self.nodes.lock();
         nodes.insert(node, (Instant::now(), info));
         if nodes.len() > MAX_NODES {
             let oldest = nodes.iter().min_by_key(|(_, (at, _))| *at).map(|(node, _)| *node);
@@ -62,16 +57,14 @@ impl AnnouncedNodes {
     }
 
     /// The nodes whose announcement is still valid.
-    #[must_use]
     pub fn current(&self) -> BTreeMap<NodeId, NodeInfo> {
-        let mut nodes = self.lock();
+        let mut nodes = self.nodes.lock();
         nodes.retain(|_, (at, _)| at.elapsed() < VALIDITY);
         nodes.iter().map(|(node, (_, info))| (*node, info.clone())).chain(self.own.clone()).collect()
     }
 }
 
 /// What a node of this release says about itself.
-#[must_use]
 pub fn own_info(role: Role, name: &str, rest: std::net::SocketAddr) -> NodeInfo {
     NodeInfo {
         role: role.name().into(),

@@ -28,9 +28,6 @@ fn with_cause(error: &DialError) -> String {
 }
 
 /// Waits up to `limit` for the answer to a call.
-///
-/// # Errors
-/// [`CallError::Timeout`] or [`CallError::Status`].
 pub async fn answer_within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>>) -> Result<T, CallError> {
     Ok(timeout(limit, call).await.map_err(|_| CallError::Timeout)??)
 }

@@ -3,10 +3,11 @@
 //! Expiry times refer to the cluster's time, which follows the supers' clocks. A node's own clock may be wrong. So each
 //! super sends the cluster's time with its answers. The node then adds the time that has passed since the last answer.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 use tonic::metadata::MetadataMap;
 
 /// The header with the cluster's time, ms since 1970.
@@ -29,14 +30,13 @@ impl ClusterTime {
     /// Stores the time that a super has just sent, if it sent one.
     pub fn update(&self, time_ms: Option<u64>) {
         if let Some(time_ms) = time_ms {
-            *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), time_ms));
+            *self.last.lock() = Some((Instant::now(), time_ms));
         }
     }
 
     /// The cluster's time, ms since 1970; this machine's time until a super has sent it.
-    #[must_use]
     pub fn now_ms(&self) -> u64 {
-        match *self.last.lock().unwrap_or_else(PoisonError::into_inner) {
+        match *self.last.lock() {
             Some((since, time)) => time.saturating_add(u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)),
             None => system_time_ms(),
         }
@@ -49,7 +49,6 @@ pub fn add_header(now_ms: u64, headers: &mut HeaderMap) {
 }
 
 /// This machine's time, ms since 1970.
-#[must_use]
 pub fn system_time_ms() -> u64 {
     u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0)
 }
@@ -63,7 +62,7 @@ mod tests {
         let time = ClusterTime::default();
         let mut headers = HeaderMap::new();
         time.update_from(&MetadataMap::from_headers(headers.clone()));
-        assert!(time.last.lock().unwrap().is_none(), "an older super sends no time");
+        assert!(time.last.lock().is_none(), "an older super sends no time");
         let far = 1 << 50;
         add_header(far, &mut headers);
         time.clone().update_from(&MetadataMap::from_headers(headers));

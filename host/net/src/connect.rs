@@ -57,9 +57,6 @@ impl From<ConnectError> for io::Error {
 }
 
 /// Connects to the first address of `host` that answers. Each address has the time `within` to do so.
-///
-/// # Errors
-/// [`ConnectError`] with the step that failed.
 pub fn connect(
     host: &str,
     port: u16,

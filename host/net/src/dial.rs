@@ -9,7 +9,7 @@ use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -88,16 +88,12 @@ pub enum DialError {
     Grpc {
         /// The super's `host:port`.
         address: String,
-        /// The transport's error.
         source: tonic::transport::Error,
     },
 }
 
 /// Connects to a super and returns the connection and the super's key. `within` is the timeout for each attempt to
 /// connect, and for the handshake.
-///
-/// # Errors
-/// [`DialError`] with the step that failed.
 pub fn dial<'a>(
     key: &'a NodeKey,
     known: &'a KnownPeers,
@@ -124,9 +120,6 @@ pub enum SuperConnection {
 }
 
 /// Like [`dial`], for a follower's stream.
-///
-/// # Errors
-/// [`DialError`] with the step that failed.
 pub async fn dial_for_stream(
     key: &NodeKey,
     known: &KnownPeers,
@@ -178,9 +171,6 @@ async fn open_tls(
 
 /// Compares the key that a node presented with the key in its address, or else with the stored key. Stores the first
 /// key that is seen at an address.
-///
-/// # Errors
-/// [`DialError::OtherKey`] or [`DialError::Known`].
 pub fn check_key(known: &KnownPeers, to: &PeerAddress, presented: NodeId) -> Result<(), DialError> {
     match to.key {
         Some(expected) if expected == presented => Ok(()),
@@ -210,9 +200,6 @@ async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Ch
 }
 
 /// Finds a free port, for a node without a configured one.
-///
-/// # Errors
-/// When the system has no free port.
 pub fn free_port() -> io::Result<u16> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -221,7 +208,6 @@ pub fn free_port() -> io::Result<u16> {
 }
 
 /// `host:port`, without the key.
-#[must_use]
 pub fn host_port(of: &PeerAddress) -> String {
     PeerAddress { key: None, ..of.clone() }.to_string()
 }
@@ -245,10 +231,6 @@ pub struct Dialer {
 }
 
 impl Dialer {
-    /// Connects to a node.
-    ///
-    /// # Errors
-    /// [`CallError::Dial`].
     pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
         Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
     }

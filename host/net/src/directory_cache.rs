@@ -10,7 +10,7 @@ use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
 use config::PeerAddress;
 use futures_util::TryFutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
-use kernel::base::id::{ClusterId, Genesis, NodeId};
+use kernel::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -65,13 +65,11 @@ struct Inner {
 
 impl DirectoryCache {
     /// Opens the cache. It begins with the copy in the data folder, if that copy is for this cluster.
-    #[must_use]
     pub fn open(dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
         Self::open_on(platform::system(), dialer, cluster_id, data_dir)
     }
 
     /// Like [`Self::open`], with the clock and the network of `platform`.
-    #[must_use]
     pub fn open_on(platform: Arc<dyn Platform>, dialer: Dialer, cluster_id: &str, data_dir: Option<&Path>) -> Self {
         let file = data_dir.map(|folder| folder.join(FILE));
         let stored = file.as_ref().and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
@@ -97,39 +95,31 @@ impl DirectoryCache {
         Self { inner: Arc::new(inner) }
     }
 
-    #[must_use]
     pub fn platform(&self) -> &dyn Platform {
         &*self.inner.platform
     }
 
     /// The node's knowledge of its cluster, which each new directory updates.
-    #[must_use]
     pub fn known(&self) -> &KnownPeers {
         &self.inner.dialer.known
     }
 
     /// The current directory and its updates; `None` until the first one arrives.
-    #[must_use]
     pub fn directory(&self) -> watch::Receiver<Option<Arc<Directory>>> {
         self.inner.current.subscribe()
     }
 
     /// The signed bytes of the directory and its updates; empty until the first one arrives.
-    #[must_use]
     pub fn envelope(&self) -> watch::Receiver<Vec<u8>> {
         self.inner.envelope.subscribe()
     }
 
     /// Triggers a refresh when it is notified. Callers notify it if the directory is outdated.
-    #[must_use]
     pub fn stale(&self) -> Arc<Notify> {
         Arc::clone(&self.inner.stale)
     }
 
     /// Fetches the directory from one node, checks it and stores it.
-    ///
-    /// # Errors
-    /// [`FetchError`].
     pub fn fetch_from<'a>(&'a self, to: &'a PeerAddress) -> BoxFuture<'a, Result<Arc<Directory>, FetchError>> {
         Box::pin(async move {
             let signers = self.known().restore_signers();
@@ -149,9 +139,6 @@ impl DirectoryCache {
     }
 
     /// Fetches the directory from the first node that has a valid one. The next node is asked after 250 ms.
-    ///
-    /// # Errors
-    /// Each node with its error.
     pub fn fetch_from_any<'a>(
         &'a self,
         nodes: &'a [PeerAddress],

@@ -21,9 +21,6 @@ pub struct Space {
 
 impl Space {
     /// Reads the space of the file system that contains a folder.
-    ///
-    /// # Errors
-    /// The folder does not exist or cannot be reached.
     pub fn of(folder: &Path) -> std::io::Result<Self> {
         let disk = rustix::fs::statvfs(folder)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
@@ -33,7 +30,6 @@ impl Space {
 
 /// The disk space of the files below a folder, in bytes, without following links. `None` if the folder cannot be read
 /// or has too many entries.
-#[must_use]
 pub fn used_by(folder: &Path) -> Option<u64> {
     used_by_at_most(folder, MAX_ENTRIES)
 }
@@ -60,7 +56,6 @@ fn used_by_at_most(folder: &Path, mut entries_left: usize) -> Option<u64> {
 }
 
 /// A folder and the free space of its disk, as in `/var/lib/pingward: 12 MiB free of 20480 MiB`.
-#[must_use]
 pub fn describe(folder: &Path) -> String {
     let folder_name = folder.display();
     match Space::of(folder) {
@@ -70,7 +65,6 @@ pub fn describe(folder: &Path) -> String {
 }
 
 /// Adds the free disk space to an error of the store, if the disk may be the cause.
-#[must_use]
 pub fn explain(error: StoreError, folder: &Path) -> anyhow::Error {
     if matches!(error, StoreError::MustReopen { .. } | StoreError::CannotOpen { .. }) {
         return anyhow::Error::new(error).context(describe(folder));

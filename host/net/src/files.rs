@@ -28,9 +28,6 @@ pub const TOKEN_FILE: &str = "admin.token";
 pub const SOCKET_FILE: &str = "admin.sock";
 
 /// Creates a folder that only its owner may access. An existing folder keeps its mode.
-///
-/// # Errors
-/// Any I/O error.
 pub fn create_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
 }
@@ -85,9 +82,6 @@ fn write_draft(path: &Path, bytes: &[u8]) -> io::Result<PathBuf> {
 }
 
 /// Creates an empty draft for a file in the same folder. Its name has a random suffix, and only its owner may read it.
-///
-/// # Errors
-/// Any I/O error.
 pub fn create_draft(path: &Path) -> io::Result<(PathBuf, File)> {
     let mut suffix = [0; 8];
     getrandom::fill(&mut suffix).map_err(io::Error::other)?;

@@ -74,9 +74,6 @@ impl<Io: AsyncRead + AsyncWrite + Unpin, F: Frame> FrameConnection<Io, F> {
     }
 
     /// Queues a frame ahead of those that wait in the source.
-    ///
-    /// # Errors
-    /// The frame is too long.
     pub fn put(&mut self, frame: &impl Frame) -> Result<(), frames::TooLong> {
         frames::put(frame, &mut self.unsent)
     }

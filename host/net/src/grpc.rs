@@ -14,7 +14,7 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -109,7 +109,6 @@ impl NodeServices {
     }
 
     /// The cluster's time; `None` on a node that is no super.
-    #[must_use]
     pub fn time_ms(&self) -> Option<u64> {
         self.time.as_ref().map(|time| time())
     }

@@ -21,9 +21,9 @@ use config::input::{Limited, is_too_large};
 use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
-use kernel::base::id::{NodeId, Signature};
 use kernel::base::text::decode;
 use kernel::round::SignedPartialReport;
+use kernel::{NodeId, Signature};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use sha2::Sha256;
@@ -118,25 +118,17 @@ pub enum KeyError {
 
 impl NodeKey {
     /// Creates a new random key.
-    ///
-    /// # Errors
-    /// [`KeyError::NoRandomness`].
     pub fn generate() -> Result<Self, KeyError> {
         let mut seed = Zeroizing::new([0; 32]);
         getrandom::fill(seed.as_mut()).map_err(KeyError::NoRandomness)?;
         Ok(Self::from_seed(&seed))
     }
 
-    /// The key with this seed.
-    #[must_use]
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self { signing: SigningKey::from_bytes(seed) }
     }
 
     /// Reads a key file.
-    ///
-    /// # Errors
-    /// [`KeyError`], whose message says how to fix it.
     pub fn load(path: &Path) -> Result<Self, KeyError> {
         let disk = |source| KeyError::Disk { what: "read", path: path_text(path), source };
         let file = File::open(path).map_err(disk)?;
@@ -154,9 +146,6 @@ impl NodeKey {
     }
 
     /// Reads a key file, or creates it if it does not exist. The flag is `true` if it was created.
-    ///
-    /// # Errors
-    /// [`KeyError`], whose message says how to fix it.
     pub fn load_or_create(path: &Path) -> Result<(Self, bool), KeyError> {
         match Self::load(path) {
             Err(KeyError::Disk { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -170,9 +159,6 @@ impl NodeKey {
 
     /// Like [`Self::load_or_create`], but fails if the data folder belongs to a node that had a key. A new key would
     /// make it another node, and the points of the old one would be lost silently.
-    ///
-    /// # Errors
-    /// [`KeyError`], whose message says how to fix it.
     pub fn load_or_create_for(path: &Path, data_dir: &Path) -> Result<(Self, bool), KeyError> {
         if !path.exists() && has_node_data(data_dir) {
             return Err(KeyError::KeyMissing { path: path_text(path), data_dir: path_text(data_dir) });
@@ -181,9 +167,6 @@ impl NodeKey {
     }
 
     /// Writes a new key file atomically, with mode 0600. Never overwrites a file.
-    ///
-    /// # Errors
-    /// [`KeyError::Exists`] or [`KeyError::Disk`].
     pub fn save(&self, path: &Path) -> Result<(), KeyError> {
         write_new(path, self.to_pem().as_bytes()).map_err(|source| {
             let path = path_text(path);
@@ -218,7 +201,6 @@ impl NodeKey {
     }
 
     /// The private key as PKCS#8 DER.
-    #[must_use]
     pub fn pkcs8(&self) -> Zeroizing<Vec<u8>> {
         let mut der = Zeroizing::new(Vec::with_capacity(PKCS8.len() + 32));
         der.extend_from_slice(&PKCS8);
@@ -227,14 +209,12 @@ impl NodeKey {
     }
 
     /// The public key, which is the node's id.
-    #[must_use]
     pub fn id(&self) -> NodeId {
         NodeId(self.signing.verifying_key().to_bytes())
     }
 
     /// Derives a secret for one purpose inside this node, such as authenticating its own files. It reveals nothing
     /// about the key or about secrets for other purposes.
-    #[must_use]
     #[allow(clippy::expect_used, reason = "HMAC accepts keys of every length")]
     pub fn derive(&self, purpose: &[u8]) -> [u8; 32] {
         let mut mac =
@@ -244,20 +224,17 @@ impl NodeKey {
     }
 
     /// Signs a payload with its type, as DSSE does.
-    #[must_use]
     pub fn sign(&self, payload_type: &str, payload: &[u8]) -> Signature {
         Signature(self.signing.sign(&pae(payload_type, payload)).to_bytes())
     }
 
     /// Signs an encoded partial report.
-    #[must_use]
     pub fn sign_partial(&self, payload: Vec<u8>) -> SignedPartialReport {
         let signature = self.sign(PARTIAL_TYPE, &payload);
         SignedPartialReport { signer: self.id(), payload, signature }
     }
 
     /// Signs a payload, such as a claim, and returns the JSON envelope that the API accepts.
-    #[must_use]
     pub fn envelope(&self, payload_type: &str, payload: &[u8]) -> Envelope {
         let sig = BASE64.encode(self.sign(payload_type, payload).0);
         Envelope {
@@ -267,7 +244,6 @@ impl NodeKey {
         }
     }
 
-    #[must_use]
     pub fn sign_directory(&self, directory: &Directory) -> Envelope {
         // Serializing a directory cannot fail.
         self.envelope(DIRECTORY_TYPE, &serde_json::to_vec(directory).unwrap_or_default())
@@ -275,7 +251,6 @@ impl NodeKey {
 }
 
 /// Whether a folder has the data of a node that has joined a cluster.
-#[must_use]
 pub fn has_node_data(data_dir: &Path) -> bool {
     JOINED_NODE_FILES.iter().any(|file| data_dir.join(file).exists())
 }
@@ -301,9 +276,6 @@ fn io_hint(error: &io::Error) -> &'static str {
 /// Creates a node's data folder, which only its owner may access. If an empty folder exists, other users lose their
 /// access to it. If only its group has access and it has a node's files, the group loses that access: some volumes of
 /// Kubernetes grant it at each mount. Any other folder keeps its mode, which may be intended, and is rejected.
-///
-/// # Errors
-/// [`KeyError::FolderNotPrivate`] or [`KeyError::Disk`], whose message says how to fix it.
 pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
     let disk = |source| KeyError::Disk { what: "create", path: path_text(dir), source };
     create_private_dir(dir).map_err(disk)?;

@@ -12,10 +12,11 @@ mod urls;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use config::PeerAddress;
-use kernel::base::id::{ClusterId, Genesis, NodeId, ParseIdError};
+use kernel::{ClusterId, Genesis, NodeId, ParseIdError};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use supers::StoredSupers;
 pub use supers::SuperList;
@@ -150,7 +151,6 @@ pub enum KnownPeersError {
 
 impl KnownPeers {
     /// An empty store that is never written to disk.
-    #[must_use]
     pub fn in_memory() -> Self {
         Self {
             path: None,
@@ -162,9 +162,6 @@ impl KnownPeers {
     }
 
     /// Opens the file in a data folder. An invalid file is renamed, and the node starts with an empty one.
-    ///
-    /// # Errors
-    /// [`KnownPeersError::Disk`].
     pub fn open(data_dir: &Path) -> Result<Self, KnownPeersError> {
         let path = data_dir.join(FILE);
         let disk = |source| KnownPeersError::Disk { path: path.display().to_string(), source };
@@ -188,7 +185,6 @@ impl KnownPeers {
     }
 
     /// A copy in memory of the file in a data folder; empty if the file is missing or invalid.
-    #[must_use]
     pub fn read_only(data_dir: &Path) -> Self {
         let data = std::fs::read(data_dir.join(FILE)).ok().and_then(|bytes| KnownData::parse(&bytes).ok());
         Self { data: Arc::new(Mutex::new(data.unwrap_or_default())), ..Self::in_memory() }
@@ -201,19 +197,16 @@ impl KnownPeers {
     }
 
     /// Whether the node is about to restart for a restored cluster.
-    #[must_use]
     pub fn is_restarting(&self) -> bool {
         self.restart.as_ref().is_some_and(CancellationToken::is_cancelled)
     }
 
     /// Notifies of each change of the stored data.
-    #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
     /// The timing of the last welcome; `None` if this node never got one.
-    #[must_use]
     pub fn timing(&self) -> Option<RoundTiming> {
         self.lock().timing
     }
@@ -224,7 +217,6 @@ impl KnownPeers {
     }
 
     /// Whether a super has reported that the owner retired the node with this key.
-    #[must_use]
     pub fn is_retired(&self, node: NodeId) -> bool {
         self.lock().retired == Some(node.to_string())
     }
@@ -238,9 +230,6 @@ impl KnownPeers {
     /// Switches to a cluster incarnation that was restored from a backup. `ancestors` are its earlier incarnations, as
     /// sent by one of [`Self::restore_signers`]. The node switches only if its own incarnation is one of them. Returns whether
     /// the node then belongs to the restored incarnation.
-    ///
-    /// # Errors
-    /// [`KnownPeersError::Disk`].
     pub fn follow_restored(&self, restored: &ClusterId, ancestors: &[Genesis]) -> Result<bool, KnownPeersError> {
         let Some(from) = self.cluster() else { return Ok(false) };
         if from == *restored {
@@ -258,19 +247,16 @@ impl KnownPeers {
     }
 
     /// The cluster's time, which is not stored between starts.
-    #[must_use]
     pub const fn time(&self) -> &ClusterTime {
         &self.time
     }
 
     /// The key that was first seen at an address.
-    #[must_use]
     pub fn key(&self, address: &str) -> Option<NodeId> {
         self.lock().keys.get(address).and_then(|key| NodeId::parse(key).ok())
     }
 
     /// The cluster that this node belongs to; `None` until it has joined one.
-    #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
         self.lock().cluster.as_ref().and_then(|cluster| cluster.parse().ok())
     }
@@ -306,13 +292,12 @@ impl KnownPeers {
     }
 
     /// The path of the file, or `memory`, for messages.
-    #[must_use]
     pub fn file(&self) -> String {
         self.path.as_ref().map_or_else(|| "memory".to_owned(), |path| path.display().to_string())
     }
 
     fn lock(&self) -> MutexGuard<'_, KnownData> {
-        self.data.lock().unwrap_or_else(PoisonError::into_inner)
+        self.data.lock()
     }
 
     /// Makes a change that applies only once it is on disk.
@@ -355,7 +340,7 @@ impl KnownPeers {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Genesis;
+    use kernel::Genesis;
 
     use super::*;
     use crate::keys::NodeKey;

@@ -9,16 +9,6 @@
 //! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
 //!
 //! Large futures are returned boxed, because the body of an `async fn` is compiled in each crate that polls it.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod addresses;

@@ -18,10 +18,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, TcpStream};
@@ -92,7 +93,6 @@ impl Limits {
 }
 
 /// Raises the limit of open files to what the system allows, and returns it.
-#[must_use]
 pub fn raise_descriptor_limit() -> u64 {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     // If the limit cannot be raised, the old one applies.
@@ -123,19 +123,16 @@ struct OpenConnections {
 
 impl Gate {
     /// Starts without connections.
-    #[must_use]
     pub fn new(limits: Limits, rejected: Counter) -> Arc<Self> {
         Self::behind(TrustedProxies::default(), limits, rejected)
     }
 
     /// Starts without connections, and trusts these proxies.
-    #[must_use]
     pub fn behind(proxies: TrustedProxies, limits: Limits, rejected: Counter) -> Arc<Self> {
         let handshakes = Semaphore::new(limits.handshakes);
         Arc::new(Self { limits, proxies, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
     }
 
-    #[must_use]
     pub const fn limits(&self) -> Limits {
         self.limits
     }
@@ -149,21 +146,19 @@ impl Gate {
     }
 
     /// The number of open connections.
-    #[must_use]
     pub fn open_connections(&self) -> usize {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).total
+        self.open.lock().total
     }
 
     /// Connections rejected since the start because the process was at capacity. Rejections of a single address at its
     /// own limit do not count.
-    #[must_use]
     pub fn overloaded(&self) -> u64 {
         self.overloaded.load(Ordering::Relaxed)
     }
 
     /// Accepts a connection, which counts as open until its permit is dropped. `None` if a limit is reached.
     fn admit(self: &Arc<Self>, from: IpAddr) -> Option<Permit> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let is_super = open.super_networks.contains(&network(from));
         let reserve = if is_super { RESERVED } else { 0 };
         if open.total >= self.limits.connections + reserve {
@@ -182,7 +177,7 @@ impl Gate {
     /// Accepts a request that counts like a connection, until its permit is dropped.
     fn admit_request(self: &Arc<Self>, client: IpAddr) -> Result<Permit, TooManyRequests> {
         let network = self.limited_network(client);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if open.requests >= self.limits.connections {
             self.rejected.inc();
             return Err(TooManyRequests::OfAllClients);
@@ -216,7 +211,7 @@ impl Gate {
     /// have reached the limit.
     pub fn add_super_address(&self, from: IpAddr) {
         let from = network(from);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if !open.super_networks.contains(&from) {
             open.super_networks.push_back(from);
             while open.super_networks.len() > MAX_SUPER_NETWORKS {
@@ -269,7 +264,7 @@ struct Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut open = self.gate.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.gate.open.lock();
         let count = if self.is_connection { &mut open.total } else { &mut open.requests };
         *count = count.saturating_sub(1);
         if let Some(network) = self.network

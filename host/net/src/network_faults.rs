@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf, duplex};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
@@ -57,7 +57,6 @@ impl Faults {
 
 impl NetworkFaults {
     /// A network that can have faults.
-    #[must_use]
     pub fn enabled() -> Self {
         Self { faults: Some(Arc::default()) }
     }
@@ -94,7 +93,6 @@ impl NetworkFaults {
 
     /// Puts the simulated network between a socket and the node that opened it. `to` is the expected key of the other
     /// side, if known.
-    #[must_use]
     pub fn wrap(&self, socket: TcpStream, from: NodeId, to: Option<NodeId>) -> Box<dyn Io> {
         let (Some(faults), Some(to)) = (&self.faults, to) else { return Box::new(socket) };
         let (ours, theirs) = duplex(CHUNK_BYTES);

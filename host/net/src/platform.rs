@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use wire::pb::intake_client::IntakeClient;
 use wire::{pb, records};
 
@@ -28,15 +28,9 @@ pub trait Platform: Debug + Send + Sync {
     fn since_boot(&self) -> Duration;
 
     /// A seed for random waits.
-    ///
-    /// # Errors
-    /// When the system provides no random bytes.
     fn random_seed(&self) -> io::Result<u64>;
 
     /// See [`dial::free_port`].
-    ///
-    /// # Errors
-    /// When the system has no free port.
     fn free_port(&self) -> io::Result<u16>;
 
     /// See [`dial::dial_for_stream`].
@@ -58,7 +52,6 @@ pub trait Platform: Debug + Send + Sync {
 }
 
 /// The machine on which this process runs.
-#[must_use]
 pub fn system() -> Arc<dyn Platform> {
     Arc::new(System)
 }

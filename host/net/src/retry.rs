@@ -12,7 +12,6 @@ pub struct RetryDelay {
 
 impl RetryDelay {
     /// The first wait is `first`, and none is longer than `max`.
-    #[must_use]
     pub const fn new(first: Duration, max: Duration) -> Self {
         Self { first, max, failures: 0 }
     }
@@ -31,7 +30,6 @@ impl RetryDelay {
 }
 
 /// Doubles a wait `times` times, up to `max`.
-#[must_use]
 pub fn doubled(first: Duration, times: u32, max: Duration) -> Duration {
     first.saturating_mul(1 << times.min(20)).min(max)
 }

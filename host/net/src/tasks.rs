@@ -54,7 +54,6 @@ impl Default for Tasks {
 
 impl Tasks {
     /// Starts without tasks.
-    #[must_use]
     pub fn new() -> Self {
         let inner = Inner {
             tracker: TaskTracker::new(),
@@ -123,20 +122,17 @@ impl Tasks {
     }
 
     /// A token that is cancelled when the node drains. Tasks must then start no new work, and finish work in progress.
-    #[must_use]
     pub fn draining(&self) -> CancellationToken {
         self.inner.draining.clone()
     }
 
     /// A token that is cancelled when all tasks of a draining node have ended, or the time limit has passed. The tasks
     /// that they depend on may then end too.
-    #[must_use]
     pub fn drained(&self) -> CancellationToken {
         self.inner.drained.clone()
     }
 
     /// A token that is cancelled when the node is killed, for work outside of tasks, such as threads.
-    #[must_use]
     pub fn killed(&self) -> CancellationToken {
         self.inner.killed.clone()
     }
@@ -160,13 +156,11 @@ impl Tasks {
     }
 
     /// Whether the node has failed and must not be started again.
-    #[must_use]
     pub fn has_failed_permanently(&self) -> bool {
         self.inner.is_permanent.load(Ordering::SeqCst)
     }
 
     /// The reason why the node cannot continue, if there is one.
-    #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.inner.failure.borrow().clone()
     }
@@ -212,7 +206,6 @@ async fn catch_panic<T>(future: impl Future<Output = T>) -> Result<T, String> {
     .await
 }
 
-#[must_use]
 pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     panic
         .downcast_ref::<&str>()

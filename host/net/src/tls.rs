@@ -3,9 +3,10 @@
 //!
 //! Invariant: after a handshake the peer has proven that it has the private key of its certificate.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::Mutex;
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature};
@@ -42,9 +43,6 @@ pub enum TlsError {
 
 /// The TLS settings of a server. It accepts every key that the peer proves; the kernel decides later which nodes may
 /// join.
-///
-/// # Errors
-/// [`TlsError`].
 pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
     let (certificate, private) = certificate(key)?;
     let verifier = Arc::new(KeyVerifier::new(None));
@@ -61,9 +59,6 @@ pub fn server_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
 }
 
 /// Like [`server_config`], but prefers a [direct connection](crate::frames) if the peer offers one.
-///
-/// # Errors
-/// [`TlsError`].
 pub fn super_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
     let mut config = server_config(key)?;
     Arc::make_mut(&mut config).alpn_protocols.insert(0, wire::frames::ALPN.to_vec());
@@ -71,7 +66,6 @@ pub fn super_config(key: &NodeKey) -> Result<Arc<ServerConfig>, TlsError> {
 }
 
 /// Whether a completed handshake has selected a direct connection instead of HTTP/2.
-#[must_use]
 pub fn is_direct(connection: &CommonState) -> bool {
     connection.alpn_protocol() == Some(wire::frames::ALPN)
 }
@@ -89,9 +83,6 @@ pub struct ClientTls {
 impl ClientTls {
     /// Creates the settings. `expected` is the key that the server must prove. `None` accepts any key; the caller must
     /// then decide whether to trust the key that the server proved.
-    ///
-    /// # Errors
-    /// [`TlsError`].
     pub fn new(key: &NodeKey, expected: Option<NodeId>) -> Result<Self, TlsError> {
         let (certificate, private) = certificate(key)?;
         let verifier = Arc::new(KeyVerifier::new(expected));
@@ -115,9 +106,8 @@ impl ClientTls {
     }
 
     /// The key in the server's certificate, even if it was rejected; `None` before the handshake.
-    #[must_use]
     pub fn presented_key(&self) -> Option<NodeId> {
-        *self.verifier.presented.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.verifier.presented.lock()
     }
 }
 
@@ -166,7 +156,7 @@ impl KeyVerifier {
 
     fn check(&self, certificate: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>]) -> Result<(), Error> {
         let presented = key_of(certificate)?;
-        *self.presented.lock().unwrap_or_else(PoisonError::into_inner) = Some(presented);
+        *self.presented.lock() = Some(presented);
         if self.expected.is_some_and(|expected| expected != presented) || !intermediates.is_empty() {
             return Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure));
         }

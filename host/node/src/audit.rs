@@ -3,10 +3,8 @@
 
 use std::collections::VecDeque;
 
-use kernel::base::id::{ClusterId, LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
 use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
+use kernel::{ClusterId, Command, LogIndex, RoundId, State};
 use policy::Engine;
 use store::{HistoryRows, Store, StoreError, unpack_command, unpack_state};
 

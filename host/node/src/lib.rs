@@ -3,16 +3,6 @@
 //! Each role is a crate: [`supernode`], [`follower`], [`validator`] and [`bootstrap`]. A super's API is in [`routes`].
 //! The crate [`server`] runs one role. This crate only chooses the role that a config names, so its tests are those
 //! that need several roles.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod audit;
@@ -67,9 +57,6 @@ pub struct StartOptions {
 }
 
 /// Starts a node in this process, and returns when its API is available.
-///
-/// # Errors
-/// An error whose message says what is missing or wrong, where, and how to fix it.
 pub fn start(config: Config, options: StartOptions) -> Starting {
     let StartOptions { disk, key, records, compiler, network_faults, restart, notifications, admin_token, .. } =
         options;
@@ -95,7 +82,6 @@ pub fn run(config: Config, options: Options) -> BoxFuture<'static, anyhow::Resul
 }
 
 /// The records of a follower or validator; `None` on a node of another role.
-#[must_use]
 pub fn records_of(context: &Context) -> Option<&RecordsPart> {
     let of_follower = context.part::<FollowerPart>().map(|part| &part.records);
     of_follower.or_else(|| context.part::<ValidatorPart>().map(|part| &part.records))

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::base::plain;
 use kernel::checks::result::Verdict;
@@ -71,9 +71,6 @@ pub struct Admitted {
 /// Runs the checklist. `config` is canonical JSON. The engine's options determine whether a separate process compiles
 /// the component; its code runs on the calling thread. A hostile component can take several minutes, so don't call this
 /// on a thread that serves requests.
-///
-/// # Errors
-/// The findings of the first check that fails.
 pub fn admit(
     engine: &Engine,
     slot: Slot,

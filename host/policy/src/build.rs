@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::base::text::decode;
 use kernel::policies::decide::Slot;
@@ -40,7 +40,6 @@ impl Language {
     pub const ALL: [Self; 3] = [Self::Rust, Self::C, Self::JavaScript];
 
     /// The file that marks a folder as a package of this language.
-    #[must_use]
     pub const fn manifest(self) -> &'static str {
         match self {
             Self::Rust => "Cargo.toml",
@@ -50,9 +49,6 @@ impl Language {
     }
 
     /// The language of a source folder.
-    ///
-    /// # Errors
-    /// The folder has no manifest, or more than one.
     pub fn of(dir: &Path) -> Result<Self, BuildError> {
         let mut languages = Self::ALL.into_iter().filter(|language| dir.join(language.manifest()).is_file());
         match (languages.next(), languages.next()) {
@@ -193,9 +189,6 @@ pub enum BuildError {
 }
 
 /// Compiles the package in `dir` and writes the component to `out`, by default `NAME.wasm` in `dir`.
-///
-/// # Errors
-/// What is missing or wrong, and how to fix it.
 pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, BuildError> {
     let CompilerOutput { label, component } = match Language::of(dir)? {
         Language::Rust => rust::build(dir, options)?,

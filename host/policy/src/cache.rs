@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use kernel::Digest;
 use kernel::base::format::hex;
-use kernel::base::id::Digest;
 use sha2::Sha256;
 
 use crate::compile::ARTEFACT_BYTES;
@@ -53,7 +53,6 @@ impl fmt::Debug for Cache {
 impl Cache {
     /// A cache in `dir`, which is created at the first write. Only this node may know the key. `warn` is called with
     /// the path and the reason for every rejected file and every failed write.
-    #[must_use]
     pub fn new(dir: PathBuf, key: [u8; 32], warn: impl Fn(&Path, &str) + Send + Sync + 'static) -> Self {
         Self { dir, key, warn: Box::new(warn) }
     }

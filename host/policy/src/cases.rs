@@ -8,9 +8,8 @@
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
 //! - Replies: what services send to a check, and the expected verdict on each.
 
-use kernel::base::standing::Standing;
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
+use kernel::{Settings, Standing};
 use serde_json::Value as Json;
 use toml::Spanned;
 
@@ -70,7 +69,6 @@ pub struct CaseResult {
 
 impl CaseResult {
     /// Whether all results are as expected.
-    #[must_use]
     pub fn passed(&self) -> bool {
         self.differences.is_empty()
     }
@@ -113,7 +111,6 @@ pub enum CaseError {
 
 impl CaseError {
     /// Line and column in the file, from 1.
-    #[must_use]
     pub const fn position(&self) -> Option<(usize, usize)> {
         match self {
             Self::File { position, .. } => *position,
@@ -122,7 +119,6 @@ impl CaseError {
     }
 
     /// For a misspelt word: a suggestion, such as "did you mean `rounds`?".
-    #[must_use]
     pub fn hint(&self) -> Option<&str> {
         match self {
             Self::File { hint, .. } => hint.as_deref(),
@@ -132,9 +128,6 @@ impl CaseError {
 }
 
 /// Reads a file of cases.
-///
-/// # Errors
-/// [`CaseError::File`], [`CaseError::Case`].
 pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
     let (source, file) = file::read(text)?;
     let cases: Vec<Case> =
@@ -146,13 +139,11 @@ pub fn cases(text: &str) -> Result<Vec<Case>, CaseError> {
 }
 
 impl Case {
-    #[must_use]
     pub fn name(&self) -> &str {
         self.keys.name.get_ref()
     }
 
     /// The slot that the case is for, if it names one. Cases with records are for signing, and those with replies for check.
-    #[must_use]
     pub fn slot(&self) -> Option<Slot> {
         let named_slot = self.keys.slot.as_ref().and_then(|slot| slot.parse().ok());
         named_slot.or(self.has_replies().then_some(Slot::Check)).or(self.is_batch().then_some(Slot::Signing))

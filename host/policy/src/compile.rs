@@ -19,7 +19,7 @@ use std::sync::mpsc;
 use std::thread::{self, Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::limits::COMPILE_S;
 use kernel::base::plain;
 use rustix::process::{Pid, Signal, kill_process_group};

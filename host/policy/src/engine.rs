@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::hash::{Hash as _, Hasher};
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
-use kernel::base::id::Digest;
+use kernel::Digest;
+use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
@@ -78,16 +79,12 @@ pub struct EngineError {
 }
 
 /// The engine's name and version. Settlements record them, because fuel is comparable only within one version.
-#[must_use]
 pub const fn engine_name() -> &'static str {
     "wasmtime 48.0.11"
 }
 
 impl Engine {
     /// An engine that compiles in this process, without a cache.
-    ///
-    /// # Errors
-    /// As [`Engine::with`].
     pub fn new() -> Result<Self, EngineError> {
         Self::with(EngineOptions::default())
     }
@@ -122,7 +119,6 @@ impl Engine {
     }
 
     /// Whether evaluations use a shared pool of mapped memory.
-    #[must_use]
     pub fn is_pooled(&self) -> bool {
         self.inner.pooled
     }
@@ -138,7 +134,7 @@ impl Engine {
     /// Loads a component. Blocks while another thread loads or compiles one.
     pub(crate) fn load(&self, bytes: &[u8]) -> Result<Component, CompileError> {
         let digest = Digest::of(bytes);
-        let mut last = self.inner.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.inner.last.lock();
         if let Some((_, component)) = last.as_ref().filter(|(known, _)| *known == digest) {
             return Ok(component.clone());
         }
@@ -181,7 +177,7 @@ impl Engine {
     /// Compiles a trusted component once for all engines of this process: the demo has one for each super and validator.
     fn trusted_code(&self, digest: Digest, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
         static COMPILED: Mutex<BTreeMap<Digest, Vec<u8>>> = Mutex::new(BTreeMap::new());
-        match COMPILED.lock().unwrap_or_else(PoisonError::into_inner).entry(digest) {
+        match COMPILED.lock().entry(digest) {
             Entry::Occupied(code) => Ok(code.get().clone()),
             Entry::Vacant(place) => Ok(place.insert(self.compile_in_process(bytes)?).clone()),
         }

@@ -1,6 +1,6 @@
 //! Shows the properties of a component without admitting it.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::plain;
 use kernel::policies::decide::{Description, Fault, LimitSettings, Slot};
 
@@ -60,16 +60,12 @@ pub enum DescribeError {
 
 impl Inspection {
     /// The world of the contract that the component was built for.
-    #[must_use]
     pub fn world(&self) -> Option<String> {
         self.slot.map(contract::world)
     }
 }
 
 /// Reads the properties of a component.
-///
-/// # Errors
-/// The file is not a component, or does not decode.
 pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettings) -> Result<Inspection, Findings> {
     check_size(bytes)?;
     check_is_component(bytes)?;

@@ -9,16 +9,6 @@
 //! Invariants: the host links one function, the write-only `log`; no guest state survives an evaluation; no wasmtime
 //! type is public in this crate; only native code that this program compiled is loaded (in `engine`, nowhere else).
 #![deny(unsafe_code)]
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 
 mod admit;
 mod finding;

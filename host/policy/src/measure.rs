@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::base::id::{Digest, NodeId};
 use kernel::checks::exchange::{self, BATCH_BYTES, Reply, Seed};
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
+use kernel::{Digest, NodeId, Settings};
 
 use crate::minimize::FailedCall;
 use crate::prepared::PreparedPolicy;
@@ -32,13 +31,11 @@ pub struct Measurement {
 
 impl Measurement {
     /// Wall time per member or record, ns.
-    #[must_use]
     pub fn ns_per_member(&self) -> u64 {
         u64::try_from(self.call.as_nanos()).unwrap_or(u64::MAX) / u64::from(self.population.max(1))
     }
 
     /// Fuel per member or record.
-    #[must_use]
     pub fn fuel_per_member(&self) -> u64 {
         self.fuel / u64::from(self.population.max(1))
     }
@@ -93,9 +90,6 @@ pub fn measure(
 
 /// Calls a signing policy for about `time`, each time with a batch of `records` records whose JSON bodies have `bytes`
 /// bytes.
-///
-/// # Errors
-/// The fault of the failed call.
 pub fn measure_review(
     policy: &PreparedPolicy,
     config: &str,
@@ -131,9 +125,6 @@ pub fn measure_review(
 
 /// Calls a check for about `time`. One measured call prepares `checks` requests and judges as many replies, each with
 /// `body` as far as the request reads it.
-///
-/// # Errors
-/// The fault of the failed call.
 pub fn measure_check(
     check: &dyn Policy,
     config: &str,

@@ -6,8 +6,8 @@
 
 use std::time::{Duration, Instant};
 
+use kernel::Settings;
 use kernel::base::plain;
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 
@@ -46,7 +46,6 @@ pub struct MinimalFailure {
 
 impl FailedCall {
     /// The first failed call of admission's self-test. `None` if no call fails, and for slots without rounds.
-    #[must_use]
     pub fn from_self_test(policy: &dyn Policy, slot: Slot, config: &str, settings: &Settings) -> Option<Self> {
         if !Slot::OF_ROUNDS.contains(&slot) {
             return None;
@@ -61,7 +60,6 @@ impl FailedCall {
 
     /// Searches for the smallest set of members that causes the same failure: the same kind, and the same message
     /// except for numbers. `None` if the failure cannot be reproduced, for example after a timeout.
-    #[must_use]
     pub fn minimize(&self, policy: &dyn Policy) -> Option<MinimalFailure> {
         let mut search = Search { call: self, policy, calls: 0, began: Instant::now() };
         let all_members: Vec<usize> = (0..self.inputs.members.len()).collect();
@@ -78,7 +76,6 @@ impl FailedCall {
     }
 
     /// The policy's inputs for a member: keys and values as in a file of cases, without default values.
-    #[must_use]
     pub fn member_inputs(&self, at: usize) -> Vec<(String, String)> {
         let name = self.names.get(at).filter(|name| !name.is_empty()).cloned();
         let name = name.map(|name| ("name".to_string(), name));
@@ -88,7 +85,6 @@ impl FailedCall {
     }
 
     /// The call as a case that reproduces the failure.
-    #[must_use]
     pub fn to_case(&self) -> String {
         let fault = plain::shortened(&self.fault.to_string(), NAME_BYTES);
         let remarks = [

@@ -185,7 +185,6 @@ impl PreparedPolicy {
     }
 
     /// The same policy under other limits.
-    #[must_use]
     pub fn with_limits(&self, limits: LimitSettings) -> Self {
         Self { limits, ..self.clone() }
     }

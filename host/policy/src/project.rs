@@ -151,9 +151,6 @@ pub enum ProjectError {
 }
 
 /// Creates the project `name` for a slot in `dir`, which must not exist.
-///
-/// # Errors
-/// [`ProjectError`]; an incomplete project is removed.
 pub fn project(dir: &Path, name: &str, slot: Slot, language: Language) -> Result<(), ProjectError> {
     let is_name = name.len() <= 64
         && name.starts_with(|first: char| first.is_ascii_lowercase())

@@ -7,12 +7,12 @@
 //! The evaluating thread needs [`STACK_BYTES`] of free stack in addition to what the host uses.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use kernel::base::plain;
 use kernel::policies::decide::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
@@ -106,12 +106,13 @@ struct EvaluationPermit<'a>(&'a EvaluationGate);
 
 impl EvaluationGate {
     fn lock(&self) -> MutexGuard<'_, GateState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn acquire(&self) -> EvaluationPermit<'_> {
         let full = |state: &mut GateState| state.evaluations >= EVALUATIONS;
-        let mut running = self.changed.wait_while(self.lock(), full).unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.lock();
+        self.changed.wait_while(&mut running, full);
         running.evaluations += 1;
         self.changed.notify_all();
         EvaluationPermit(self)
@@ -126,7 +127,8 @@ impl EvaluationGate {
     pub(crate) fn tick(&self, engine: &wasmtime::Engine) {
         loop {
             let idle = |state: &mut GateState| state.evaluations == 0 && !state.stopped;
-            let running = self.changed.wait_while(self.lock(), idle).unwrap_or_else(PoisonError::into_inner);
+            let mut running = self.lock();
+            self.changed.wait_while(&mut running, idle);
             if running.stopped {
                 return;
             }
@@ -341,7 +343,7 @@ struct Log {
 
 #[cfg(test)]
 mod tests {
-    use kernel::machine::settings::Settings;
+    use kernel::Settings;
     use kernel::policies::decide::LimitSettings;
 
     use super::*;

@@ -6,7 +6,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 
 use crate::cache::Cache;
 use crate::compile::CompileError;

@@ -52,7 +52,6 @@ pub struct Prober {
 
 impl Prober {
     /// The first exchange over TLS reads `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else the system's authorities.
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }

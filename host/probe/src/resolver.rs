@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs as _};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, io, thread};
 
 use kernel::checks::result::HostReason;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// Most lookups at a time.
@@ -72,6 +73,6 @@ impl Resolver {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Answer>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 }

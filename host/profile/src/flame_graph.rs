@@ -26,7 +26,6 @@ struct Drawing {
 }
 
 /// Draws one measure of a profile, with callers above the functions that they call. In a browser, a click zooms.
-#[must_use]
 pub fn flame_graph(profile: &Profile, measure: Measure, title: &str) -> String {
     let mut root = Call::default();
     for (stack, cost) in profile.costs(measure) {

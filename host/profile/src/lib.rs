@@ -6,7 +6,6 @@
 //! The crate `pprof` is not used, because its signal handler takes the lock of the system's unwinder. A node takes the
 //! same lock whenever it loads a policy, so a sample at that moment would block the thread for ever.
 #![deny(unsafe_code)]
-#![cfg_attr(test, allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic"))]
 
 mod allocator;
 mod flame_graph;
@@ -57,7 +56,6 @@ pub enum Measure {
 
 impl Measure {
     /// The measure in words.
-    #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
             Self::Cpu => "processor time",
@@ -67,7 +65,6 @@ impl Measure {
     }
 
     /// A value with its unit.
-    #[must_use]
     pub fn format(self, value: u64) -> String {
         match self {
             Self::Cpu => format!("{:.2} s", value as f64 / 1e9),
@@ -101,7 +98,6 @@ impl Profile {
 
     /// The cost of each function without the functions that it calls, the highest first. Memory counts for the caller
     /// of the standard library, because nearly all of it would otherwise belong to `Vec`.
-    #[must_use]
     pub fn own_costs(&self, measure: Measure) -> Vec<(&str, u64)> {
         let mut sums = BTreeMap::<&str, u64>::new();
         for (stack, cost) in self.costs(measure) {

@@ -85,13 +85,11 @@ struct Function {
 
 /// Bytes that may come before an encoded profile without changing it, because the last value of a field applies. They
 /// keep a connection alive during a long recording.
-#[must_use]
 pub fn encode_progress(elapsed: Duration) -> Vec<u8> {
     Document { duration_nanos: elapsed.as_nanos() as u64, ..Document::default() }.encode_to_vec()
 }
 
 /// Encodes a profile, without compression.
-#[must_use]
 pub fn encode(profile: &Profile) -> Vec<u8> {
     let mut strings = vec![String::new()];
     let mut add = |text: &str| {
@@ -114,7 +112,6 @@ pub fn encode(profile: &Profile) -> Vec<u8> {
 }
 
 /// Decodes the result of [`encode`]. `None` if the bytes are not such a profile.
-#[must_use]
 pub fn decode(bytes: &[u8]) -> Option<Profile> {
     let Document { sample_types, samples, functions, strings, duration_nanos, .. } = Document::decode(bytes).ok()?;
     let text = |index: u32| strings.get(index as usize);

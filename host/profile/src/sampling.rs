@@ -35,9 +35,6 @@ pub struct Recording {
 
 impl Recording {
     /// Starts to sample. This reads parts of the program's file, so it blocks for some milliseconds.
-    ///
-    /// # Errors
-    /// Another recording runs, or `/proc/self` cannot be read.
     pub fn start(kind: Kind) -> Result<Self, StartError> {
         let code = LoadedCode::of_this_process()?;
         if IS_RECORDING.swap(true, Ordering::Acquire) {
@@ -53,7 +50,6 @@ impl Recording {
     }
 
     /// Ends the recording, and looks up the names of the functions. This blocks for a fraction of a second.
-    #[must_use]
     pub fn finish(self) -> Profile {
         let (samples, duration) = (self.stop(), self.started.elapsed());
         let names = self.code.names(&samples.iter().flat_map(|(stack, _)| stack).copied().collect());

@@ -17,7 +17,6 @@ impl Recording {
     }
 
     /// Ends the recording.
-    #[must_use]
     pub const fn finish(self) -> Profile {
         match self {}
     }

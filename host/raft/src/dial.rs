@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::Mutex;
 use store::Replica;
 use wire::stagger::first_success;
 
@@ -31,20 +32,16 @@ impl Dialer {
         Self { connector, addresses: Arc::default() }
     }
 
-    fn lock_addresses(&self) -> MutexGuard<'_, KnownAddresses> {
-        self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records the address that a super reported, after it proved its key.
     pub(crate) fn set_reported_address(&self, key: NodeId, address: String) {
         if !address.is_empty() {
-            self.lock_addresses().reported.insert(key, address);
+            self.addresses.lock().reported.insert(key, address);
         }
     }
 
     /// The address at which a super last answered, if it is not `from`.
     pub(crate) fn new_address(&self, key: &NodeId, from: &str) -> Option<String> {
-        self.lock_addresses().reached.get(key).filter(|address| *address != from).cloned()
+        self.addresses.lock().reached.get(key).filter(|address| *address != from).cloned()
     }
 
     /// Connects to a replica at its listed address only.
@@ -56,7 +53,7 @@ impl Dialer {
     pub(crate) async fn dial(&self, to: &Replica, lane: Lane) -> io::Result<Box<dyn Io>> {
         let mut addresses = vec![to.address.clone()];
         let others =
-            self.lock_addresses().reported.get(&to.key).cloned().into_iter().chain(self.connector.addresses(&to.key));
+            self.addresses.lock().reported.get(&to.key).cloned().into_iter().chain(self.connector.addresses(&to.key));
         for address in others {
             if !addresses.contains(&address) {
                 addresses.push(address);
@@ -69,7 +66,7 @@ impl Dialer {
         let (address, io) = first_success(addresses.into_iter().map(attempt).collect())
             .await
             .map_err(|errors| errors.into_iter().next().unwrap_or_else(|| io::ErrorKind::NotConnected.into()))?;
-        self.lock_addresses().reached.insert(to.key, address);
+        self.addresses.lock().reached.insert(to.key, address);
         Ok(io)
     }
 }

@@ -2,12 +2,11 @@
 //! and limits what it does as the leader in a dispute.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use kernel::base::id::NodeId;
 use kernel::machine::divergence::{Comparison, StateCheck};
-use kernel::machine::state::State;
 use kernel::round::SignedPartialReport;
+use kernel::{NodeId, State};
+use parking_lot::{Mutex, MutexGuard};
 use store::Exclusion;
 
 use crate::group::{Group, GroupError};
@@ -27,24 +26,21 @@ impl SharedCheck {
 
     /// A caller that also needs the state must lock the state first.
     pub(crate) fn lock(&self) -> MutexGuard<'_, StateCheck> {
-        self.check.lock().unwrap_or_else(PoisonError::into_inner)
+        self.check.lock()
     }
 
     pub(crate) fn set_voters(&self, voters: BTreeSet<NodeId>) {
-        *self.voters.lock().unwrap_or_else(PoisonError::into_inner) = voters;
+        *self.voters.lock() = voters;
     }
 
     pub(crate) fn allows_snapshot(&self) -> bool {
-        self.lock().allows_snapshot(&self.voters.lock().unwrap_or_else(PoisonError::into_inner))
+        self.lock().allows_snapshot(&self.voters.lock())
     }
 }
 
 impl Group {
     /// Compares this leader's state with the reports of the round that it is about to settle. If a majority has another
     /// state, this super is excluded.
-    ///
-    /// # Errors
-    /// [`GroupError::NotInGroup`], [`GroupError::Excluded`] or [`GroupError::Stopped`].
     pub fn compare_states(&self, reports: &[SignedPartialReport]) -> Result<Comparison, GroupError> {
         let core = self.inner.core()?;
         let comparison = self.read(|state| core.machine.state_check().lock().compare_as_leader(state, reports));
@@ -55,13 +51,11 @@ impl Group {
     }
 
     /// Whether this super has found, as leader, that the states differ and that none has a majority.
-    #[must_use]
     pub fn is_disputed(&self) -> bool {
         self.inner.core().is_ok_and(|core| core.machine.state_check().lock().is_disputed())
     }
 
     /// The exclusion of this super, if the reason is that its state differs from that of the majority.
-    #[must_use]
     pub fn divergence(&self) -> Option<Exclusion> {
         self.exclusion().filter(|why| matches!(why, Exclusion::WrongState { .. }))
     }

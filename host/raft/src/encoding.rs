@@ -1,7 +1,7 @@
 //! Entries and commands as bytes. Messages carry them in their stored encoding.
 
+use kernel::Command;
 use kernel::base::cbor::Codec as _;
-use kernel::machine::command::Command;
 use openraft::raft::AppendEntriesRequest;
 use store::LogEntry;
 use tonic::Status;

@@ -7,18 +7,16 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::id::{LogIndex, NodeId, RoundId, Term};
-use kernel::machine::command::{Command, CreateCluster};
-use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
-use kernel::machine::state::State;
 use kernel::time::clock::Stamp;
+use kernel::{ClusterEvent, Command, CreateCluster, LogIndex, NodeId, Rejection, Reply, RoundId, State, Term};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver as _;
+use parking_lot::Mutex;
 use store::{Identity, Replica, SpoolLocation};
 use tokio::sync::{OnceCell, SetOnce, broadcast, watch};
 use tokio_util::sync::CancellationToken;
@@ -133,7 +131,6 @@ pub struct Timing {
 impl Timing {
     /// The timing for a heartbeat interval. The interval must be longer than a round trip between two supers: a
     /// heartbeat counts as answered only if the answer arrives before the next heartbeat is due.
-    #[must_use]
     pub fn from_heartbeat(heartbeat: Duration) -> Self {
         Self { heartbeat, election_min: heartbeat * 6, election_max: heartbeat * 12 }
     }
@@ -169,9 +166,6 @@ pub struct Applied {
 impl Group {
     /// Proposes a command, forwarding it to the leader if necessary, and waits until it is applied and durable. A
     /// rejection is an answer too.
-    ///
-    /// # Errors
-    /// [`GroupError`]: no answer came.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, GroupError>> {
         Box::pin(Inner::propose(&self.inner, command))
     }
@@ -192,53 +186,43 @@ impl Group {
 
     /// Waits until this super has applied every command acknowledged anywhere before the call: later reads are
     /// linearizable. Returns the log index that it waited for.
-    ///
-    /// # Errors
-    /// [`GroupError::NoLeader`], [`GroupError::Stopped`], [`GroupError::NotInGroup`] or [`GroupError::Excluded`].
     pub fn linearizable(&self) -> BoxFuture<'_, Result<LogIndex, GroupError>> {
         Box::pin(self.inner.linearizable())
     }
 
     /// The current leadership, and its changes.
-    #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
     }
 
     /// How far this super has applied the log. The receiver is notified of each change.
-    #[must_use]
     pub fn applied(&self) -> watch::Receiver<Applied> {
         self.inner.view.applied()
     }
 
     /// Subscribes to the events of commands that are applied after this call. Replayed entries cause no events, and
     /// neither do entries from an earlier term.
-    #[must_use]
     pub fn events(&self) -> broadcast::Receiver<Arc<ClusterEvent>> {
         self.inner.view.events()
     }
 
     /// The timestamp for a command that is proposed now, ms since 1970.
-    #[must_use]
     pub fn now_ms(&self) -> u64 {
         self.stamp().now_ms
     }
 
     /// The timestamp for a command that is proposed now, with the error of this machine's clock if it is above the
     /// limit. See `protocol.md#time`.
-    #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.inner.time.stamp()
     }
 
     /// The gRPC service that answers the other replicas. Each request needs a [`Caller`].
-    #[must_use]
     pub fn server(&self) -> RaftServer {
         service::server(Arc::clone(&self.inner))
     }
 
     /// Why commands currently get no answer; `None` where this super knows of no problem.
-    #[must_use]
     pub fn problem(&self) -> Option<String> {
         if self.inner.is_disk_stalled.load(Ordering::Acquire) {
             return Some("the disk of this super does not answer".into());
@@ -251,9 +235,6 @@ impl Group {
     }
 
     /// Waits until this super has the state of a cluster. An empty super receives it after it is added to a group.
-    ///
-    /// # Errors
-    /// [`GroupError::Stopped`].
     pub fn wait_until_joined(&self) -> BoxFuture<'_, Result<(), GroupError>> {
         Box::pin(async move {
             let mut applied = self.applied();
@@ -271,31 +252,26 @@ impl Group {
     }
 
     /// Whether this replica votes, by the last membership entry in its own log.
-    #[must_use]
     pub fn is_voter(&self) -> bool {
         self.inner.core.get().is_some_and(|core| core.members().membership().voter_ids().any(|id| id == core.id))
     }
 
     /// Whether a replica, voter or learner, has this key.
-    #[must_use]
     pub fn has_member(&self, key: &NodeId) -> bool {
         self.inner.core.get().is_some_and(|core| core.members().nodes().any(|(_, replica)| replica.key == *key))
     }
 
     /// Where this super stores snapshots in transfer.
-    #[must_use]
     pub fn spool_location(&self) -> &SpoolLocation {
         &self.inner.spool_location
     }
 
     /// The id of this replica; `None` before it belongs to a group.
-    #[must_use]
     pub fn replica(&self) -> Option<u64> {
         self.inner.core.get().map(|core| core.id)
     }
 
     /// Fires when the group no longer uses the disk.
-    #[must_use]
     pub fn stopped(&self) -> CancellationToken {
         self.inner.stopped.clone()
     }
@@ -328,12 +304,7 @@ impl Inner {
         if !self.roster.admits(&caller.0) {
             return Err(Status::permission_denied(format!("{} is not among the supers that this one knows", caller.0)));
         }
-        let offered = self
-            .unstarted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_ref()
-            .map(UnstartedReplica::offered_identity);
+        let offered = self.unstarted.lock().as_ref().map(UnstartedReplica::offered_identity);
         match offered.ok_or_else(|| Status::unavailable("this replica is starting"))? {
             Some(offered) if offered.replica == id => {
                 // The start has its own task. If it were dropped with the caller's request, its files would be gone.
@@ -369,10 +340,10 @@ impl Inner {
         let core = self
             .core
             .get_or_try_init(|| async {
-                let unstarted = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner).take();
+                let unstarted = self.unstarted.lock().take();
                 let unstarted = unstarted.ok_or(StartError::AlreadyRunning)?;
                 let (core, end) = Box::pin(unstarted.start(identity, self.timing)).await?;
-                *self.log_end.lock().unwrap_or_else(PoisonError::into_inner) = Some(end);
+                *self.log_end.lock() = Some(end);
                 Ok::<_, StartError>(core)
             })
             .await?;
@@ -392,19 +363,14 @@ impl Inner {
             return Err(OfferError::AlreadyReplica { replica: core.id, cluster: cluster.clone() });
         }
         if offer.check_only {
-            let ours = self
-                .unstarted
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .as_ref()
-                .and_then(UnstartedReplica::offered_identity);
+            let ours = self.unstarted.lock().as_ref().and_then(UnstartedReplica::offered_identity);
             return match ours {
                 Some(ours) if ours.replica == offer.replica && ours.cluster == offer.cluster => Ok(accepted),
                 Some(ours) => Err(OfferError::OtherOffer { replica: ours.replica, cluster: ours.cluster }),
                 None => Err(OfferError::NoOffer),
             };
         }
-        let mut unstarted = self.unstarted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unstarted = self.unstarted.lock();
         let unstarted = unstarted.as_mut().ok_or(OfferError::Starting)?;
         unstarted.accept_offer(offer)?;
         tracing::info!(by = %caller.0, cluster = %offer.cluster, replica = offer.replica, "invited into a group");

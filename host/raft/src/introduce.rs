@@ -2,11 +2,12 @@
 //! stream contain one, and so do their answers. Older releases send no introduction, and are accepted without one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::Mutex;
 use store::Exclusion;
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -66,10 +67,6 @@ impl Introducer {
         Self { own_id, address, log, dialer, progress, membership_index, contacts: Mutex::default() }
     }
 
-    fn contacts(&self) -> MutexGuard<'_, Contacts> {
-        self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the index of the entry that last changed the members.
     pub(crate) fn set_membership_index(&self, at: u64) {
         self.membership_index.store(at, Ordering::Release);
@@ -83,7 +80,7 @@ impl Introducer {
             members_at: self.membership_index.load(Ordering::Acquire),
             progress: progress.into_iter().map(messages::write_progress).collect(),
             removed_at,
-            health: self.contacts().health.clone(),
+            health: self.contacts.lock().health.clone(),
         }
     }
 
@@ -98,7 +95,7 @@ impl Introducer {
         key: NodeId,
         introduction: Option<Introduction>,
     ) -> Result<Option<u64>, ExchangeError> {
-        self.contacts().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
+        self.contacts.lock().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
         let Some(introduction) = introduction else { return Ok(None) };
         let progress = messages::check_introduction(&introduction).map_err(ExchangeError::Malformed)?;
         self.dialer.set_reported_address(key, introduction.address);
@@ -114,7 +111,7 @@ impl Introducer {
             return Err(ExchangeError::PeerExcluded(why));
         }
         if !introduction.health.is_empty() {
-            self.contacts().leader_report = Some((from, Instant::now(), introduction.health));
+            self.contacts.lock().leader_report = Some((from, Instant::now(), introduction.health));
         }
         Ok(Some(introduction.members_at))
     }
@@ -122,7 +119,7 @@ impl Introducer {
     /// Records that another replica refuses to take part, or is rejected.
     pub(crate) fn record_refusal(&self, replica: u64, why: &str, diverged: bool) {
         let before = {
-            let mut contacts = self.contacts();
+            let mut contacts = self.contacts.lock();
             let contact = contacts.others.entry(replica).or_default();
             contact.diverged = diverged;
             contact.refusal.replace(why.to_owned())
@@ -134,19 +131,19 @@ impl Introducer {
 
     /// Sets this leader's view of the members; empty where this replica does not lead.
     pub(crate) fn set_health(&self, health: Vec<MemberHealth>) {
-        self.contacts().health = health;
+        self.contacts.lock().health = health;
     }
 
     /// The members as the leader reported them, if that is not older than `within`.
     pub(crate) fn leader_health(&self, leader: u64, within: Duration) -> Option<Vec<MemberHealth>> {
-        let contacts = self.contacts();
+        let contacts = self.contacts.lock();
         let report = contacts.leader_report.as_ref().filter(|(by, at, _)| *by == leader && at.elapsed() < within);
         report.map(|(_, _, health)| health.clone())
     }
 
     /// The latest exchange with another replica.
     pub(crate) fn contact(&self, replica: u64) -> Contact {
-        self.contacts().others.get(&replica).cloned().unwrap_or_default()
+        self.contacts.lock().others.get(&replica).cloned().unwrap_or_default()
     }
 
     pub(crate) const fn own_id(&self) -> u64 {

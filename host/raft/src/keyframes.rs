@@ -2,10 +2,11 @@
 //! cannot be stored, later rounds are replayed from the keyframe before it. A failing disk is detected when the next
 //! commands are applied.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::base::id::RoundId;
+use kernel::RoundId;
+use parking_lot::Mutex;
 use store::Store;
 
 use crate::blocking::BlockingMode;
@@ -29,7 +30,7 @@ impl KeyframeWriter {
     /// reported, nothing may use the store any more.
     pub(crate) fn store_if_due(&self, settled: RoundId, store: &Arc<Store>, log: &LogView, blocking: BlockingMode) {
         {
-            let mut last_keyframe = self.last_keyframe.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last_keyframe = self.last_keyframe.lock();
             if !store::keyframe_is_due(settled, *last_keyframe) {
                 return;
             }

@@ -39,16 +39,6 @@
 //! The methods of [`Group`] return boxed futures. The body of an `async fn` is compiled in the crate that polls it, so
 //! each caller would otherwise compile openraft again.
 #![forbid(unsafe_code)]
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 
 mod blocking;
 mod dial;

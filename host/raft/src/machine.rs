@@ -11,17 +11,15 @@ mod snapshots;
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
-use kernel::machine::state::State;
 use kernel::time::clock::StateTime;
+use kernel::{ClusterEvent, Command, LogIndex, Outcome, Rejection, Reply, RoundId, RowWrite, State};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 pub use snapshots::SnapshotBuilder;
 use store::{Exclusion, Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
@@ -198,13 +196,11 @@ impl Machine {
     }
 
     /// The last applied entry, and the members at that point.
-    #[must_use]
     pub fn last_applied(&self) -> LastApplied {
-        self.shared.last_applied.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.shared.last_applied.read().clone()
     }
 
     /// Where snapshots are stored while they are transferred.
-    #[must_use]
     pub fn spool_location(&self) -> &SpoolLocation {
         &self.shared.spool_location
     }
@@ -264,7 +260,6 @@ impl Machine {
     }
 
     /// The underlying store.
-    #[must_use]
     pub fn store(&self) -> &Arc<Store> {
         &self.shared.store
     }
@@ -272,11 +267,11 @@ impl Machine {
 
 impl Shared {
     fn last_applied(&self) -> LastApplied {
-        self.last_applied.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.last_applied.read().clone()
     }
 
     fn early_replies(&self) -> MutexGuard<'_, VecDeque<(u64, Result<Reply, Rejection>)>> {
-        self.early_replies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.early_replies.lock()
     }
 
     /// Runs a write to the store, and counts it.
@@ -424,7 +419,7 @@ impl Shared {
 
     fn publish(&self, applied: &AppliedBatch) {
         self.log.set_applied(applied.last_applied.applied);
-        self.last_applied.write().unwrap_or_else(PoisonError::into_inner).clone_from(&applied.last_applied);
+        self.last_applied.write().clone_from(&applied.last_applied);
         self.watcher.on_applied(applied);
     }
 }

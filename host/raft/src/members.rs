@@ -8,14 +8,13 @@
 //! returns with an empty disk gets a new id.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
 use kernel::base::limits::SEATS;
-use kernel::machine::command::Author;
 use kernel::operator::names::OperatorRole;
+use kernel::{Author, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -80,18 +79,12 @@ impl Group {
     /// Adds a super as a learner, and returns its replica id. It must be running, empty, and name the group's supers in
     /// its config. A replica with the same key that lost its disk stays until it is removed. A super that runs at
     /// another address with its own disk keeps its id and its vote: only its address changes.
-    ///
-    /// # Errors
-    /// [`ChangeError`].
     pub fn add(&self, key: NodeId, address: String) -> BoxFuture<'_, Result<u64, ChangeError>> {
         self.change(MembershipChange::Add { key, address }.into())
     }
 
     /// Makes a learner a voter, after it has kept up with the log for an election timeout. The kernel assigns it the
     /// lowest free seat. For a super that is a voter, this returns its replica id, so a caller can simply retry.
-    ///
-    /// # Errors
-    /// [`ChangeError`].
     pub fn promote(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
         let newest = self.members().ok().and_then(|members| members.into_iter().rfind(|member| member.key == key));
         self.change(ChangeRequest {
@@ -102,18 +95,12 @@ impl Group {
 
     /// Removes a super. If two replicas have its key, removes the older one. A leader that removes itself transfers
     /// leadership first.
-    ///
-    /// # Errors
-    /// [`ChangeError`].
     pub fn remove(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
         self.change(MembershipChange::Remove(key).into())
     }
 
     /// Changes the group. If the request contains a log index, the change is made only while the last membership change
     /// has that index. So if two operators act on the same list of members, the second one gets an error.
-    ///
-    /// # Errors
-    /// [`ChangeError`].
     pub fn change(&self, change: ChangeRequest) -> BoxFuture<'_, Result<u64, ChangeError>> {
         // Even one call can make several attempts, if the leader changes between the two steps of the change.
         let target = change.target.or_else(|| self.change_target(&change.change));
@@ -191,7 +178,7 @@ impl Inner {
         }
         let attempt = Some((request.change.clone(), request.target));
         let Ok(_guard) = inner.change_lock.try_lock() else {
-            let running = inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let running = inner.latest_change.lock().clone();
             if running.is_none() || running == attempt {
                 // A transfer of leadership or an earlier attempt is still running. The caller retries after it, and then
                 // finds the new leader or its result.
@@ -201,9 +188,9 @@ impl Inner {
             let detail = "another change of the group is under way; retry when it is done".to_owned();
             return LeaderAnswer::Answer(ChangeResult::Refused { code: RefusalCode::Busy, detail });
         };
-        *inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = attempt;
+        *inner.latest_change.lock() = attempt;
         let ChangeRequest { change, expected_index, reason, target, operator } = request;
-        let set_origin = |origin| *inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner) = origin;
+        let set_origin = |origin| *inner.change_origin.lock() = origin;
         let author = Author { operator, via: Some(via) };
         set_origin(ChangeOrigin { reason, author: Some(author.clone()) });
         let editor = Editor { inner, core };
@@ -439,7 +426,7 @@ impl Editor<'_> {
     fn notify_removed(&self, member: &Member) {
         let (calls, route) = (self.inner.calls.clone(), self.core.route(member.replica));
         let to = Replica { key: member.key, address: member.address.clone(), name: String::new() };
-        let reason = self.inner.change_origin.lock().unwrap_or_else(PoisonError::into_inner).reason.clone();
+        let reason = self.inner.change_origin.lock().reason.clone();
         let at = status::membership_index(&self.metrics()).0;
         runtime::spawn(Box::pin(async move {
             if let Err(error) = calls.notify_removed(route, &to, at, reason).await {
@@ -492,7 +479,7 @@ mod tests {
             key: NodeId([replica as u8; 32]),
             name: String::new(),
             address: format!("10.0.0.{replica}:7001"),
-            seat: Some(kernel::base::id::Seat(replica as u8)),
+            seat: Some(kernel::Seat(replica as u8)),
             voter: true,
             leader: replica == 0,
             lag: Some(0),

@@ -7,14 +7,15 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use openraft::RaftNetworkFactory;
+use parking_lot::Mutex;
 use store::Replica;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
@@ -112,12 +113,12 @@ impl Network {
 
     /// Sets the addresses of the replicas for later connections.
     pub(crate) fn set_addresses(&self, replicas: BTreeMap<u64, Replica>) {
-        *self.inner.addresses.lock().unwrap_or_else(PoisonError::into_inner) = replicas;
+        *self.inner.addresses.lock() = replicas;
     }
 
     /// The connection to a replica. It is opened at its first use, and opened again after a failure.
     fn channel(&self, to: u64, replica: &Replica, lane: Lane) -> Channel {
-        let mut channels = self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.inner.channels.lock();
         if let Some((known, channel)) = channels.get(&(to, lane))
             && (&known.key, &known.address) == (&replica.key, &replica.address)
         {
@@ -141,7 +142,6 @@ impl Network {
 }
 
 /// A connection to a replica. It is opened at its first use, and opened again after a failure.
-#[must_use]
 pub fn connect(connector: Arc<dyn Connector>, to: &Replica, lane: Lane) -> Channel {
     lazy_channel(Dialer::new(connector), ReplicaAddresses::default(), 0, to, lane)
 }
@@ -149,7 +149,7 @@ pub fn connect(connector: Arc<dyn Connector>, to: &Replica, lane: Lane) -> Chann
 fn lazy_channel(dialer: Dialer, addresses: ReplicaAddresses, id: u64, to: &Replica, lane: Lane) -> Channel {
     let to = to.clone();
     let dial = move || -> Connecting {
-        let current = addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
+        let current = addresses.lock().get(&id).cloned();
         let to = current.filter(|current| current.key == to.key).unwrap_or_else(|| to.clone());
         let dialer = dialer.clone();
         Box::pin(async move { dialer.dial(&to, lane).await })

@@ -1,6 +1,6 @@
 //! The leader's offer of a replica id to an empty super, and its answers. Protobuf calls it `Invite`.
 
-use kernel::base::id::{ClusterId, NodeId};
+use kernel::{ClusterId, NodeId};
 
 use crate::open::OpenError;
 

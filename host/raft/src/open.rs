@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-use kernel::base::id::{ClusterId, NodeId};
-use kernel::machine::state::State;
+use kernel::{ClusterId, NodeId, State};
 use store::{
     Disk, Identity, LogFile, LogHead, LogPosition, Membership, Progress, SpoolLocation, Store, StoreError, Vote,
 };
@@ -66,7 +65,6 @@ pub enum OpenError {
     OtherKey {
         /// The key in the state.
         found: NodeId,
-        /// This node's key.
         ours: NodeId,
     },
     /// There is already a log or a state.
@@ -110,9 +108,6 @@ pub struct OpenReplica {
 
 impl ReplicaFiles {
     /// Opens the log on a disk beside an open store, and reads the state.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open(log: &Disk, store: Arc<Store>) -> Result<Self, OpenError> {
         let (log, head) = LogFile::open(log)?;
         let without_log = store.is_without_log()?;
@@ -130,7 +125,6 @@ impl ReplicaFiles {
     }
 
     /// The state, as it was when the files were opened.
-    #[must_use]
     pub const fn state(&self) -> &State {
         &self.state
     }
@@ -141,16 +135,12 @@ impl ReplicaFiles {
     }
 
     /// The identity of the log's owner; `None` on a new disk.
-    #[must_use]
     pub const fn identity(&self) -> Option<&Identity> {
         self.head.identity.as_ref()
     }
 
     /// The members according to the last membership entry stored here, applied or not. This entry decides who votes.
     /// Empty on a new disk.
-    ///
-    /// # Errors
-    /// [`OpenError::Store`].
     pub fn members(&self) -> Result<Membership, OpenError> {
         let last_applied = self.store.last_applied()?;
         let newer = self.log.members_after(last_applied.applied.map(|place| place.index))?;
@@ -159,15 +149,11 @@ impl ReplicaFiles {
 
     /// Whether an older release, which writes no log, wrote the state. The new log then continues this state, and this
     /// node is replica 0, the only replica of its group.
-    #[must_use]
     pub const fn is_without_log(&self) -> bool {
         self.without_log
     }
 
     /// Sets the identity of an empty log. A later offer replaces it, as long as the log and the state are empty.
-    ///
-    /// # Errors
-    /// [`OpenError`]: there is a log or a state already.
     pub fn accept_offer(&mut self, identity: Identity) -> Result<(), OpenError> {
         if self.head.vote.is_some() || self.head.last.is_some() || self.store.last_applied()?.applied.is_some() {
             return Err(OpenError::NotEmpty);
@@ -178,9 +164,6 @@ impl ReplicaFiles {
     }
 
     /// Opens the replica. On a new disk this binds the files to its identity, even if a later step fails.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn start(
         mut self,
         identity: Identity,

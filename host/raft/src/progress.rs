@@ -11,8 +11,8 @@
 //! A loss stays undetected if every replica that knew of the lost entries has failed for good.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use store::{Exclusion, LogPosition, Progress};
 use tokio::sync::watch;
 
@@ -41,10 +41,6 @@ impl ProgressTable {
         Self { rows, exclusion: watch::Sender::new(exclusion) }
     }
 
-    fn rows(&self) -> MutexGuard<'_, Rows> {
-        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Why this replica is excluded from the group; `None` if it is not.
     pub(crate) fn exclusion(&self) -> Option<Exclusion> {
         self.exclusion.borrow().clone()
@@ -65,7 +61,7 @@ impl ProgressTable {
 
     /// Records that another replica acknowledged the log up to an entry, or a vote, in a leader's term.
     pub(crate) fn record_acknowledged(&self, replica: u64, last: LogPosition) {
-        let mut rows = self.rows();
+        let mut rows = self.rows.lock();
         let row = rows.others.entry(replica).or_insert(Progress { replica, ..Progress::default() });
         if last > row.last {
             row.last = last;
@@ -75,14 +71,11 @@ impl ProgressTable {
 
     /// All rows, to be sent to another replica. `last` is how far this replica has stored the log.
     pub(crate) fn report(&self, last: LogPosition) -> Vec<Progress> {
-        let rows = self.rows();
+        let rows = self.rows.lock();
         std::iter::once(Progress { last, ..rows.own }).chain(rows.others.values().copied()).collect()
     }
 
     /// Merges the rows that another replica sent.
-    ///
-    /// # Errors
-    /// The sender lacks data that it had acknowledged.
     pub(crate) fn merge_reports(
         &self,
         sender: u64,
@@ -103,7 +96,7 @@ impl ProgressTable {
     /// Merges one row. If `is_own_report`, the row describes its sender, so it contains the sender's latest start.
     /// Returns what the replica lost, if anything.
     fn merge_report(&self, report: Progress, is_own_report: bool) -> Option<Exclusion> {
-        let mut rows = self.rows();
+        let mut rows = self.rows.lock();
         if report.replica == rows.own.replica {
             let lost = detect_loss(&report, &rows.own)?;
             drop(rows);
@@ -131,12 +124,12 @@ impl ProgressTable {
 
     /// Removes replicas that left the group: their ids are never used again.
     pub(crate) fn retain(&self, members: impl Fn(u64) -> bool) {
-        self.rows().others.retain(|replica, _| members(*replica));
+        self.rows.lock().others.retain(|replica, _| members(*replica));
     }
 
     /// The rows of the other replicas, if the file lacks the latest.
     pub(crate) fn take_changes(&self) -> Option<Vec<Progress>> {
-        let mut rows = self.rows();
+        let mut rows = self.rows.lock();
         std::mem::take(&mut rows.changed).then(|| rows.others.values().copied().collect())
     }
 }

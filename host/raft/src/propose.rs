@@ -8,14 +8,12 @@
 //! Invariant: the leader records which super proposed a command, from the key of the connection and never from the command.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use kernel::base::cbor::Codec as _;
-use kernel::base::id::{LogIndex, NodeId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
@@ -132,7 +130,7 @@ impl Inner {
         };
         let (result, attempt) = oneshot::channel();
         let is_first = {
-            let mut forwards = inner.forwards.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut forwards = inner.forwards.lock();
             let waiting = forwards.entry(leader).or_default();
             waiting.push(Forward { command, result });
             waiting.len() == 1
@@ -152,7 +150,7 @@ impl Inner {
     async fn forward_waiting(inner: Arc<Self>, leader: u64) {
         // Tasks that are ready to run add their commands first.
         tokio::task::yield_now().await;
-        let waiting = inner.forwards.lock().unwrap_or_else(PoisonError::into_inner).remove(&leader).unwrap_or_default();
+        let waiting = inner.forwards.lock().remove(&leader).unwrap_or_default();
         let (commands, results): (Vec<_>, Vec<_>) = waiting.into_iter().map(|one| (one.command, one.result)).unzip();
         let Some(core) = inner.core.get() else { return };
         let attempts = inner.forward_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT).await;

@@ -4,12 +4,13 @@
 //! callers that are not replicas of the group, and messages for another replica.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use parking_lot::Mutex;
 use store::{LastApplied, Spool};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
@@ -159,7 +160,7 @@ impl RaftService {
             Err(fatal) => Err(stopping(&fatal)),
         });
         // The reason why reading stopped follows after the last answer.
-        let last = stream::once(async move { refused.lock().unwrap_or_else(PoisonError::into_inner).take() });
+        let last = stream::once(async move { refused.lock().take() });
         let last = last.filter_map(|refused| async move { refused.map(Err) });
         Ok(answers.chain(last).boxed())
     }
@@ -338,7 +339,7 @@ impl AppendReader {
             Ok(Some(request)) => Some((request, self)),
             Ok(None) => None,
             Err(status) => {
-                *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+                *self.refused.lock() = Some(status);
                 None
             }
         }

@@ -3,16 +3,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
-use kernel::machine::command::CreateCluster;
-use kernel::machine::state::State;
+use kernel::{CreateCluster, NodeId, State};
 use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, Raft, SnapshotPolicy};
+use parking_lot::Mutex;
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
 use tokio::sync::{OnceCell, SetOnce, watch};
 use tokio::time::timeout;
@@ -135,7 +134,6 @@ pub enum StartError {
     OtherKey {
         /// The key in the store.
         found: NodeId,
-        /// This node's key.
         ours: NodeId,
     },
     /// openraft did not start.
@@ -170,17 +168,11 @@ pub(crate) struct UnstartedReplica {
 impl Group {
     /// Opens this super's replica. A super that may create its cluster, and the only voter of a group, leads when this
     /// returns. Any other super follows, or waits for an offer: see [`Group::wait_until_joined`].
-    ///
-    /// # Errors
-    /// [`StartError`].
     pub fn open(options: GroupOptions) -> BoxFuture<'static, Result<Self, StartError>> {
         Self::open_with_clock(options, Arc::new(SystemClock))
     }
 
     /// The same as [`Group::open`], with another wall clock than the machine's.
-    ///
-    /// # Errors
-    /// [`StartError`].
     pub fn open_with_clock(
         options: GroupOptions,
         wall: Arc<dyn WallClock>,

@@ -3,9 +3,8 @@
 //! A settlement changes every member. In a large cluster it therefore changes a copy, which then replaces the state.
 //! Readers see the previous state meanwhile, and do not wait.
 
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-
-use kernel::machine::state::State;
+use kernel::State;
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// With fewer members, a settlement takes only a few milliseconds, and a copy is not worth its cost.
 const COPY_FROM_MEMBERS: usize = 30_000;
@@ -34,27 +33,26 @@ enum Target<'a> {
 
 impl StateLock {
     /// Starts with this state.
-    #[must_use]
     pub const fn new(state: State) -> Self {
         Self { state: RwLock::new(state), writer: Mutex::new(()) }
     }
 
     /// The state after the last finished update. No update finishes while the guard exists.
     pub fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 
     /// Begins an update that readers wait for.
     pub fn update(&self) -> StateUpdate<'_> {
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        let state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let writer = self.writer.lock();
+        let state = self.state.write();
         StateUpdate { target: Target::InPlace(state), _writer: writer }
     }
 
     /// Like [`StateLock::update`]; `None` if that would have to wait.
     pub fn try_update(&self) -> Option<StateUpdate<'_>> {
-        let writer = self.writer.try_lock().ok()?;
-        Some(StateUpdate { target: Target::InPlace(self.state.try_write().ok()?), _writer: writer })
+        let writer = self.writer.try_lock()?;
+        Some(StateUpdate { target: Target::InPlace(self.state.try_write()?), _writer: writer })
     }
 
     /// Begins an update that includes a settlement.
@@ -64,7 +62,7 @@ impl StateLock {
     }
 
     fn update_copy(&self) -> StateUpdate<'_> {
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let writer = self.writer.lock();
         StateUpdate { target: Target::Copy(Box::new(self.read().clone()), &self.state), _writer: writer }
     }
 }
@@ -84,7 +82,7 @@ impl StateUpdate<'_> {
             Target::InPlace(state) => last_step(&state),
             Target::Copy(mut copy, lock) => {
                 // The previous state is freed after the lock is released, because that takes long.
-                let mut state = lock.write().unwrap_or_else(PoisonError::into_inner);
+                let mut state = lock.write();
                 std::mem::swap(&mut *state, &mut *copy);
                 last_step(&state)
             }
@@ -94,7 +92,7 @@ impl StateUpdate<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::RoundId;
+    use kernel::RoundId;
 
     use super::*;
 
@@ -105,7 +103,7 @@ mod tests {
         update.state().meta.settled = RoundId(1);
         assert_eq!(lock.state.try_read().unwrap().meta.settled, RoundId(0));
         assert!(lock.try_update().is_none(), "the copy would overwrite this update");
-        update.finish(|state| assert!(state.meta.settled == RoundId(1) && lock.state.try_read().is_err()));
+        update.finish(|state| assert!(state.meta.settled == RoundId(1) && lock.state.try_read().is_none()));
         assert_eq!(lock.try_update().unwrap().state().meta.settled, RoundId(1));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kernel::base::id::{LogIndex, NodeId, Seat};
+use kernel::{LogIndex, NodeId, Seat};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
 
@@ -42,17 +42,11 @@ pub struct Member {
 
 impl Group {
     /// All members, ordered by replica id.
-    ///
-    /// # Errors
-    /// [`GroupError::NotInGroup`], [`GroupError::Excluded`] or [`GroupError::Stopped`].
     pub fn members(&self) -> Result<Vec<Member>, GroupError> {
         Ok(self.members_with_index()?.1)
     }
 
     /// All members, with the log index of the last membership change: see [`Group::change`].
-    ///
-    /// # Errors
-    /// As [`Group::members`].
     pub fn members_with_index(&self) -> Result<(LogIndex, Vec<Member>), GroupError> {
         let core = self.inner.core()?;
         let metrics = core.raft.metrics().borrow_watched().clone();

@@ -1,12 +1,13 @@
 //! The cluster's time on this machine: connects the kernel's [`Clock`] to the machine's clocks. See `protocol.md#time`.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kernel::machine::state::Meta;
+use kernel::Meta;
 use kernel::time::AdjustTime;
 use kernel::time::clock::{Clock, Reading, Stamp, StateTime};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub trait WallClock: fmt::Debug + Send + Sync + 'static {
@@ -46,27 +47,23 @@ impl ClusterClock {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Clock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// This machine's own clock, ms since 1970.
     pub(crate) fn machine_ms(&self) -> u64 {
         self.wall.now_ms()
     }
 
     pub(crate) fn stamp(&self) -> Stamp {
-        self.lock().stamp(self.machine_ms(), self.now_us())
+        self.clock.lock().stamp(self.machine_ms(), self.now_us())
     }
 
     /// See [`Clock::is_running`].
     pub(crate) fn is_running(&self) -> bool {
-        self.lock().is_running()
+        self.clock.lock().is_running()
     }
 
     /// Notes the state after the command at `index`.
     pub(crate) fn observe(&self, index: u64, time: StateTime) {
-        let mut clock = self.lock();
+        let mut clock = self.clock.lock();
         // Commands from before the start do not show that the cluster is running.
         if index <= self.stored_until {
             *clock = Clock::default();
@@ -76,6 +73,6 @@ impl ClusterClock {
 
     /// See [`Clock::compare`].
     pub(crate) fn compare(&self, meta: &Meta, others: &[Reading]) -> Option<AdjustTime> {
-        self.lock().compare(meta, self.machine_ms(), others, self.now_us())
+        self.clock.lock().compare(meta, self.machine_ms(), others, self.now_us())
     }
 }

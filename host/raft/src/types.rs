@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Command, Rejection, Reply};
 use openraft::EntryPayload;
 use openraft::impls::leader_id_std;
 use store::{LastApplied, LogEntry, LogPosition, Membership, Payload, Replica, Vote};
@@ -57,25 +56,21 @@ impl fmt::Display for Proposal {
 }
 
 /// Converts a log position from openraft's type.
-#[must_use]
 pub const fn place(from: &RaftPlace) -> LogPosition {
     LogPosition { term: from.leader_id.term, index: from.index }
 }
 
 /// Converts a log position to openraft's type.
-#[must_use]
 pub fn raft_place(from: LogPosition) -> RaftPlace {
     RaftPlace::new_term_index(from.term, from.index)
 }
 
 /// Converts a vote from openraft's type.
-#[must_use]
 pub const fn vote(from: &RaftVote) -> Vote {
     Vote { term: from.leader_id.term, replica: from.leader_id.voted_for, committed: from.committed }
 }
 
 /// Converts a vote to openraft's type.
-#[must_use]
 pub fn raft_vote(from: Vote) -> RaftVote {
     if from.committed {
         RaftVote::new_committed(from.term, from.replica)
@@ -85,7 +80,6 @@ pub fn raft_vote(from: Vote) -> RaftVote {
 }
 
 /// Converts a membership from openraft's type.
-#[must_use]
 pub fn membership(from: &RaftMembership) -> Membership {
     Membership {
         voters: from.get_joint_config().iter().map(|set| set.iter().copied().collect()).collect(),
@@ -109,7 +103,6 @@ pub fn raft_membership(from: Membership) -> Result<RaftMembership, BadMembership
 pub struct BadMembership(String);
 
 /// Converts an entry from openraft's type.
-#[must_use]
 pub fn log_entry(from: &RaftEntry) -> LogEntry {
     let payload = match &from.payload {
         EntryPayload::Blank => Payload::Blank,
@@ -120,9 +113,6 @@ pub fn log_entry(from: &RaftEntry) -> LogEntry {
 }
 
 /// Converts an entry to openraft's type.
-///
-/// # Errors
-/// [`BadMembership`].
 pub fn raft_entry(from: LogEntry) -> Result<RaftEntry, BadMembership> {
     let payload = match from.payload {
         Payload::Blank => EntryPayload::Blank,
@@ -133,7 +123,6 @@ pub fn raft_entry(from: LogEntry) -> Result<RaftEntry, BadMembership> {
 }
 
 /// Combines openraft's last applied position and the members at that point.
-#[must_use]
 pub fn last_applied(applied: Option<&RaftPlace>, members: &StoredMembership) -> LastApplied {
     LastApplied {
         applied: applied.map(place),
@@ -143,9 +132,6 @@ pub fn last_applied(applied: Option<&RaftPlace>, members: &StoredMembership) -> 
 }
 
 /// Splits a [`LastApplied`] into openraft's last applied position and the members at that point.
-///
-/// # Errors
-/// [`BadMembership`].
 pub fn raft_last_applied(from: LastApplied) -> Result<(Option<RaftPlace>, StoredMembership), BadMembership> {
     let members = raft_membership(from.membership)?;
     Ok((from.applied.map(raft_place), StoredMembership::new(from.membership_at.map(raft_place), members)))
@@ -153,8 +139,7 @@ pub fn raft_last_applied(from: LastApplied) -> Result<(Option<RaftPlace>, Stored
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{NodeId, Term};
-    use kernel::machine::command::StartTerm;
+    use kernel::{NodeId, StartTerm, Term};
 
     use super::*;
 

@@ -4,8 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use kernel::machine::outcome::ClusterEvent;
-use kernel::machine::state::State;
+use kernel::{ClusterEvent, State};
 use tokio::sync::{broadcast, watch};
 
 use crate::group::Applied;

@@ -8,12 +8,13 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::parse_genesis;
-use kernel::base::id::{Digest, Genesis};
+use kernel::{Digest, Genesis};
 use net::files::{DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER, RECORDS_FILE};
+use parking_lot::Mutex;
 use store::{Damage, Disk, Records, StoreError, segments_folder};
 use wire::records::{RecordWithProof, record_with_proof};
 
@@ -40,17 +41,13 @@ type ArchivedFile = Result<(Disk, Arc<Records>), Damage>;
 
 impl Archive {
     /// Creates the archive of a data folder. Without a folder, the archive is empty.
-    #[must_use]
     pub fn new(folder: Option<&Path>) -> Self {
         Self { folder: folder.map(Path::to_path_buf), open: Arc::default() }
     }
 
     /// The records of an earlier incarnation; `None` if this node has none.
-    ///
-    /// # Errors
-    /// [`StoreError`].
     pub fn records_of(&self, genesis: Genesis) -> Result<Option<Arc<Records>>, StoreError> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let archived = match open.entry(genesis) {
             Entry::Occupied(archived) => archived.into_mut(),
             Entry::Vacant(archived) => {
@@ -70,7 +67,6 @@ impl Archive {
     }
 
     /// The incarnations whose records are archived here.
-    #[must_use]
     pub fn incarnations(&self) -> Vec<Genesis> {
         let entries = self.folder.as_ref().and_then(|folder| std::fs::read_dir(folder).ok());
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
@@ -81,9 +77,6 @@ impl Archive {
 
     /// Finds a record of an earlier incarnation by its digest. Skips damaged files, because the caller can still find
     /// the record on another node.
-    ///
-    /// # Errors
-    /// [`StoreError`].
     pub fn find(&self, digest: &Digest) -> Result<Option<RecordWithProof>, StoreError> {
         for genesis in self.incarnations() {
             let records = match self.records_of(genesis) {
@@ -112,9 +105,6 @@ fn file_name(genesis: Genesis) -> String {
 /// Opens the records of a cluster incarnation, and applies the limits. If the current file belongs to another
 /// incarnation, that file is archived. An archived file of the requested incarnation then becomes the current one.
 /// Damaged files are moved aside, and new ones begin.
-///
-/// # Errors
-/// [`StoreError`].
 pub async fn open(folder: &Path, genesis: Genesis, limits: RetentionLimits) -> Result<Records, StoreError> {
     let folder = folder.to_owned();
     let opening = tokio::task::spawn_blocking(move || {

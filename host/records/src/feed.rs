@@ -4,8 +4,8 @@
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
+use kernel::{Digest, LogIndex};
 use store::{Records, StoreError};
 use tokio::sync::{broadcast, watch};
 use wire::records::{RecordWithProof, record_with_shared_proofs};
@@ -67,19 +67,16 @@ impl SealedFeed {
     }
 
     /// The log index up to which all sealed batches are stored.
-    #[must_use]
     pub fn complete_to(&self) -> watch::Receiver<LogIndex> {
         self.complete_to.subscribe()
     }
 
     /// Receives the batches that are stored from now on.
-    #[must_use]
     pub fn subscribe(&self) -> NewBatches {
         NewBatches(self.batches.subscribe())
     }
 
     /// Reads all batches after a log index, first the stored ones and then each new one.
-    #[must_use]
     pub fn read_after(&self, position: LogIndex, store: Arc<Records>) -> SealedReader {
         let (new, complete_to) = (self.subscribe(), self.complete_to());
         SealedReader { position, read_to: position, newest: position, new, complete_to, store }
@@ -135,21 +132,16 @@ pub struct SealedReader {
 
 impl SealedReader {
     /// Log index of the last batch that was returned.
-    #[must_use]
     pub const fn position(&self) -> LogIndex {
         self.position
     }
 
     /// Whether the store may have batches that were not returned yet, also behind a gap.
-    #[must_use]
     pub fn is_behind(&self) -> bool {
         self.newest.max(*self.complete_to.borrow()) > self.read_to.max(self.position)
     }
 
     /// Waits for at least one batch. Cancelling the call loses none.
-    ///
-    /// # Errors
-    /// [`ReadError`].
     pub async fn next(&mut self) -> Result<Vec<Arc<SharedBatch>>, ReadError> {
         loop {
             let (position, read_to) = (self.position, self.read_to.max(self.position));

@@ -9,16 +9,6 @@
 //!
 //! [`RecordsPart`] is what a role keeps of all this. The kernel makes all decisions; this crate sends, receives and
 //! retries.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod archive;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::directory::Directory;
 use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
-use kernel::base::id::ClusterId;
+use kernel::ClusterId;
 use net::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;
@@ -60,13 +60,11 @@ impl RecordsPart {
     }
 
     /// Adds the fields of a node that accepts records.
-    #[must_use]
     pub fn complete_status(&self, status: Status) -> Status {
         Status { time_ms: Some(self.ingress.now_ms()), kept: Some(records_status(self)), ..status }
     }
 
     /// Checks whether records can be written to disk. A node that stores no records passes.
-    #[must_use]
     pub fn check(&self) -> Check {
         Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}")))
     }

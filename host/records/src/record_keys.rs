@@ -5,16 +5,15 @@
 //! record with the earlier expiry. This needs no stored keys, so it also works after a restart of this node.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use api::directory::Directory;
 use api::header;
 use api::header::NONCE_CHARS;
 use api::problem::{Code, Problem};
-use kernel::base::id::{Digest, NodeId};
-use kernel::machine::outcome::Rejection;
 use kernel::records::order::OrderResult;
+use kernel::{Digest, NodeId, Rejection};
+use parking_lot::Mutex;
 use rest::idempotency::IdempotencyKey;
 use wire::records::RecordWithProof;
 
@@ -126,7 +125,7 @@ struct RememberedKeys {
 
 impl RecordKeys {
     fn check(&self, key: Digest, body: Digest, now_ms: u64) -> Result<(), Problem> {
-        let keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.0.lock();
         match keys.bodies.get(&key) {
             Some((other, used_ms)) if *other != body && now_ms < used_ms.saturating_add(STEP_MS) => {
                 Err(Rejection::KeyUsed { now_ms: *used_ms }.into())
@@ -136,7 +135,7 @@ impl RecordKeys {
     }
 
     fn remember(&self, key: Digest, body: Digest, now_ms: u64) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         if keys.bodies.insert(key, (body, now_ms)).is_some() {
             return;
         }
@@ -172,7 +171,7 @@ mod tests {
         let keys = RecordKeys::default();
         let digest = |number: usize| Digest::of(&number.to_be_bytes());
         (0..=REMEMBERED_KEYS).for_each(|number| keys.remember(digest(number), digest(0), 0));
-        assert_eq!(keys.0.lock().unwrap().bodies.len(), REMEMBERED_KEYS);
+        assert_eq!(keys.0.lock().bodies.len(), REMEMBERED_KEYS);
         assert_eq!(keys.check(digest(0), digest(1), 0), Ok(()), "the oldest key was forgotten");
         assert!(keys.check(digest(1), digest(1), 0).is_err());
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::RecordsConfig;
 use futures_util::future::BoxFuture;
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use net::cluster_time::system_time_ms;
 use store::{Records, StoreError};
 use tokio::sync::watch;
@@ -29,15 +29,11 @@ pub struct RetentionLimits {
 
 impl RetentionLimits {
     /// The limits in a config.
-    #[must_use]
     pub const fn of(config: &RecordsConfig) -> Self {
         Self { bytes: nonzero(config.keep_bytes), days: nonzero(config.keep_days) }
     }
 
     /// Deletes records beyond the limits. `now_ms` is ms since 1970.
-    ///
-    /// # Errors
-    /// [`StoreError`].
     pub fn prune(self, store: &Records, now_ms: u64) -> Result<(), StoreError> {
         while store.prune(self.bytes, self.older_than(now_ms))? {}
         Ok(())
@@ -97,10 +93,10 @@ const fn nonzero(number: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{ClusterId, Digest, Genesis, NodeId};
     use kernel::records::certificate::{Attestation, Certificate, Verdict};
     use kernel::records::record::Record;
     use kernel::records::sealed_batch::SealedBatch;
+    use kernel::{ClusterId, Digest, Genesis, NodeId};
 
     use super::*;
 

@@ -11,10 +11,10 @@ use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use kernel::base::id::{ClusterId, Digest};
 use kernel::base::limits::RECORD_BODY;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
+use kernel::{ClusterId, Digest};
 use rest::access::Caller;
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
@@ -51,7 +51,6 @@ impl AsRef<App> for RecordsApp {
 
 impl RecordsPart {
     /// The routes of a node that accepts records.
-    #[must_use]
     pub fn routes(&self, app: &App) -> Routes {
         static TABLE: LazyLock<RouteTable<RecordsApp>> = LazyLock::new(|| RouteTable::new(ROUTES));
         TABLE.with_state(RecordsApp { app: app.clone(), part: self.clone() })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::directory::Directory;
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, LogIndex};
+use kernel::{ClusterId, LogIndex};
 use rest::capacity::blocking;
 use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
 use rest::{Answer, store_failed};
@@ -126,7 +126,7 @@ fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>,
 #[cfg(test)]
 mod tests {
     use api::directory::ValidatorSet;
-    use kernel::base::id::Genesis;
+    use kernel::Genesis;
 
     use super::*;
 

@@ -5,13 +5,13 @@
 //! only one sequence number.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
+use kernel::ClusterId;
 use kernel::base::envelope::FORWARD_TYPE;
-use kernel::base::id::ClusterId;
 use kernel::base::limits::FORWARD_RECORDS;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, ForwardPayload, Record};
@@ -20,6 +20,7 @@ use net::call::{CallError, answer_within};
 use net::cluster_time::ClusterTime;
 use net::dial::Dialer;
 use net::directory_cache::Supers;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -71,7 +72,6 @@ impl Ingress {
     }
 
     /// This node's estimate of the cluster's time, ms since 1970.
-    #[must_use]
     pub fn now_ms(&self) -> u64 {
         self.time.now_ms()
     }
@@ -184,7 +184,7 @@ impl SuperLink {
         let forward = self.sign_forward(&stream.cluster, records)?;
         let (answer, answered) = oneshot::channel();
         let call = {
-            let mut waiting = stream.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut waiting = stream.waiting.lock();
             waiting.next += 1;
             let call = waiting.next;
             waiting.calls.insert(call, answer);
@@ -238,7 +238,7 @@ impl SuperLink {
         *current = None;
         let mut supers = self.supers.borrow().clone();
         let next = {
-            let mut next_super = self.next_super.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut next_super = self.next_super.lock();
             let next = *next_super;
             *next_super = next_super.wrapping_add(1);
             next
@@ -271,14 +271,14 @@ impl SuperLink {
                 };
                 let Ok(Some(message)) = message else { break };
                 let Ok(response) = records::read_forwarded_records_answer(message) else { break };
-                let call = waiting.lock().unwrap_or_else(PoisonError::into_inner).calls.remove(&response.call);
+                let call = waiting.lock().calls.remove(&response.call);
                 if let Some(answer) = call {
                     let _gone = answer.send(response.results);
                 }
             }
             // Drop the pending calls, so that their callers retry with another super.
             broken.cancel();
-            waiting.lock().unwrap_or_else(PoisonError::into_inner).calls.clear();
+            waiting.lock().calls.clear();
         });
         Ok(open)
     }

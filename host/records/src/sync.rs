@@ -13,9 +13,9 @@ use api::directory::Directory;
 use config::PeerAddress;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, Digest, NodeId};
 use kernel::records::certificate::ProofError;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{ClusterId, Digest, NodeId};
 use net::call::CallError;
 use net::dial::Dialer;
 use net::retry::RetryDelay;
@@ -121,14 +121,12 @@ enum StreamEnd {
 
 impl RecordSync {
     /// Whether this node streams all sealed batches.
-    #[must_use]
     pub const fn follows(&self) -> bool {
         self.streams_all
     }
 
     /// Time since this node was last known to have all sealed batches, ms; `None` if it is unknown, or if this node does
     /// not stream all batches.
-    #[must_use]
     pub fn behind_ms(&self) -> Option<u64> {
         let until_ms = Some(self.complete_until_ms.load(Ordering::Relaxed)).filter(|ms| self.streams_all && *ms > 0);
         until_ms.map(|until_ms| self.dialer.known.time().now_ms().saturating_sub(until_ms))

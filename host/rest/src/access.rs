@@ -16,9 +16,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use config::Role;
 use kernel::base::format::format_duration;
-use kernel::base::id::Digest;
-use kernel::machine::command::{AuthMethod, Author};
 use kernel::operator::names::{NamedOperator, OperatorRole};
+use kernel::{AuthMethod, Author, Digest};
 use serde::{Deserialize, Serialize};
 
 use crate::App;
@@ -42,7 +41,6 @@ pub enum Right {
 
 impl Right {
     /// The lowest role that has this right; `None` if it needs no token.
-    #[must_use]
     pub const fn role(self, public_reads: bool) -> Option<OperatorRole> {
         match self {
             Self::Public => None,
@@ -65,7 +63,6 @@ pub enum OperatorAuth {
 
 impl OperatorAuth {
     /// The value of `by` in commands and in the change log.
-    #[must_use]
     pub const fn method(&self) -> AuthMethod {
         match self {
             Self::Socket => AuthMethod::Socket,
@@ -73,12 +70,10 @@ impl OperatorAuth {
         }
     }
 
-    #[must_use]
     pub fn role(&self) -> OperatorRole {
         self.named().map_or(OperatorRole::Admin, |operator| operator.role)
     }
 
-    #[must_use]
     pub const fn named(&self) -> Option<&NamedOperator> {
         match self {
             Self::Named(operator) => Some(operator),
@@ -87,14 +82,12 @@ impl OperatorAuth {
     }
 
     /// The author of this operator's commands. The leader adds the super.
-    #[must_use]
     pub fn author(&self) -> Author {
         Author { operator: self.named().map(|operator| (operator.name.clone(), operator.digest)), via: None }
     }
 
     /// The digest by which the cluster stores an idempotency key of this operator. Each named token has keys of its
     /// own, so nobody can read another's answer or use up another's key.
-    #[must_use]
     pub fn key_digest(&self, key: &IdempotencyKey) -> Digest {
         // No key contains the byte 0xff, so these digests differ from those of the admin token and the socket.
         let scoped = |operator: &NamedOperator| [&[0xff][..], &operator.digest.0, key.0.as_bytes()].concat();
@@ -147,7 +140,6 @@ pub struct Caller {
 
 impl Caller {
     /// Whether the client has a role, and so may read everything.
-    #[must_use]
     pub const fn is_operator(self) -> bool {
         self.role.is_some()
     }

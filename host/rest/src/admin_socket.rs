@@ -53,9 +53,6 @@ pub enum SocketError {
 }
 
 /// Creates the admin socket of a data folder, with mode 0600. A socket that an earlier run left is replaced.
-///
-/// # Errors
-/// [`SocketError`], which includes how to fix it.
 pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
     let path = data_dir.join(SOCKET_FILE);
     let bytes = path.as_os_str().as_bytes().len();
@@ -93,7 +90,6 @@ pub struct AdminSocket {
 }
 
 impl AdminSocket {
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -52,12 +52,10 @@ impl AsRef<Self> for App {
 }
 
 impl App {
-    #[must_use]
     pub fn new(context: Arc<Context>, admin: AdminAuth) -> Self {
         Self { context, admin, response_timeout: layers::RESPONSE_TIMEOUT, capacity: Arc::default() }
     }
 
-    #[must_use]
     pub fn context(&self) -> &Context {
         &self.context
     }
@@ -71,13 +69,11 @@ impl App {
     }
 
     /// Maximum wait for capacity. It is well below the response timeout, so that the client receives `busy` in time.
-    #[must_use]
     pub fn capacity_timeout(&self) -> Duration {
         self.response_timeout / 10
     }
 
     /// Whether the client may see IP addresses, ports and other addresses of nodes.
-    #[must_use]
     pub fn shows_addresses(&self, caller: Caller) -> bool {
         self.context().public_addresses || caller.is_operator()
     }
@@ -104,7 +100,6 @@ impl Routers {
 }
 
 /// Creates the routes of a node. `admin` is its admin token.
-#[must_use]
 pub fn create_routers(context: Arc<Context>, admin: AdminAuth) -> Routers {
     let tcp = App::new(context, admin);
     let socket = App { capacity: Arc::default(), ..tcp.clone() };

@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use api::events::EventKind;
-use api::text::capture_hint;
 use api::view;
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -51,7 +51,6 @@ impl FromStr for EventId {
 /// An event of the stream.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
-    /// The event's id.
     pub id: EventId,
     /// The subject.
     pub kind: EventKind,
@@ -88,7 +87,6 @@ impl fmt::Debug for Events {
 
 impl Events {
     /// Starts without events. `run` is when the node started, ms since 1970.
-    #[must_use]
     pub fn new(run: u64) -> Self {
         let inner =
             Inner { number: 0, stored: VecDeque::new(), dropped: BTreeMap::new(), last: Some(watch::Sender::new(0)) };
@@ -122,20 +120,18 @@ impl Events {
     }
 
     /// Returns a future that ends when [`Self::close`] is called. `None` if it was called already.
-    #[must_use]
     pub fn closed(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
         let mut last = self.lock().last.as_ref()?.subscribe();
         Some(async move { while last.changed().await.is_ok() {} })
     }
 
     /// The stored events, oldest first.
-    #[must_use]
     pub fn stored(&self) -> Vec<Arc<Event>> {
         self.lock().stored.iter().cloned().collect()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Inner> {
         // The data is consistent even if a thread panicked while it held the lock.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }

@@ -112,9 +112,6 @@ impl ReadLimiter {
 }
 
 /// Runs a read on a blocking thread.
-///
-/// # Errors
-/// `internal` if it panicked.
 pub fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Answer<'static, T> {
     downcast(run_blocking(Box::new(move || Box::new(work()))))
 }
@@ -153,9 +150,6 @@ impl RequestPermit {
     }
 
     /// Takes the capacity.
-    ///
-    /// # Errors
-    /// `busy` if there is none.
     pub fn acquire(&self) -> Result<(), Problem> {
         let permit = Arc::clone(&self.requests).try_acquire_owned().map_err(|_| Problem::of(Code::Busy))?;
         // If the request has a permit already, the second one is dropped here.

@@ -8,7 +8,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use kernel::base::id::Digest;
+use kernel::Digest;
 use net::listen::proxy::ForwardedRequest;
 
 use super::tag::{IfNoneMatch, Tag};

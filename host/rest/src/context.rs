@@ -11,8 +11,8 @@ use api::view::{Check, Status};
 use axum::response::Response;
 use config::Role;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{Digest, NodeId};
 use kernel::operator::names::NamedOperator;
+use kernel::{Digest, NodeId};
 
 use crate::input::ReadLevel;
 use crate::metrics::{Metrics, Series};
@@ -38,12 +38,10 @@ pub struct Context {
 
 impl Context {
     /// The part of the node's role, for programs that run nodes in their own process; `None` on a node of another role.
-    #[must_use]
     pub fn part<P: Any>(&self) -> Option<&P> {
         self.part.inner().unwrap_or(self.part.as_ref() as &dyn Any).downcast_ref()
     }
 
-    #[must_use]
     pub fn uptime_ms(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
@@ -78,9 +76,6 @@ pub trait Part: Any + Send + Sync {
     }
 
     /// Reads the records of this node.
-    ///
-    /// # Errors
-    /// The role has no records.
     fn records(&self) -> Result<&dyn RecordReader, Problem>;
 
     /// The named operator whose token has this digest, also if it has expired, and the cluster's time in ms. Only
@@ -102,7 +97,6 @@ pub trait Part: Any + Send + Sync {
 }
 
 /// The error for a route that only supers have.
-#[must_use]
 pub fn wrong_role(role: Role) -> Problem {
     Problem::new(Code::WrongRole, format!("this node is a {}", role.name())).hint("ask a super of the cluster")
 }

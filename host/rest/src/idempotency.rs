@@ -7,7 +7,7 @@
 
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::Type;
 use utoipa::openapi::{ObjectBuilder, RefOr, Required};

@@ -47,26 +47,17 @@ impl<S: Sync, T: DeserializeOwned, const LIMIT: usize> FromRequest<S> for JsonBo
 }
 
 /// Reads a JSON object, such as an envelope or its payload.
-///
-/// # Errors
-/// The reason and how to fix it, as text for the client.
 pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     json_input::parse_object(bytes).map_err(|error| error.to_string())
 }
 
 /// Reads the complete body of a request, within `limit` and [`BODY_TIMEOUT`]. The request counts towards the capacity
 /// only once its body is complete.
-///
-/// # Errors
-/// `body_too_large`, `body_timeout`, `body_truncated`, `busy`.
 pub async fn body(request: Request, limit: usize) -> Result<Bytes, Problem> {
     body_within(request, limit, BODY_TIMEOUT).await
 }
 
 /// The same as [`body`], with another timeout.
-///
-/// # Errors
-/// As [`body`].
 pub async fn body_within(request: Request, limit: usize, timeout: Duration) -> Result<Bytes, Problem> {
     let too_large = || {
         Problem::new(Code::BodyTooLarge, format!("this route accepts at most {limit} bytes"))
@@ -138,9 +129,6 @@ impl ReadQuery {
 }
 
 /// Parses an id in a text field.
-///
-/// # Errors
-/// `bad_json` with the field's name.
-pub fn parse_id<T: FromStr<Err = kernel::base::id::ParseIdError>>(field: &str, text: &str) -> Result<T, Problem> {
+pub fn parse_id<T: FromStr<Err = kernel::ParseIdError>>(field: &str, text: &str) -> Result<T, Problem> {
     text.parse().map_err(|error| Problem::new(Code::BadJson, format!("{field}: {error}")))
 }

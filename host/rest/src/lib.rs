@@ -10,16 +10,6 @@
 //! Invariants: no client input causes a panic. Every route declares its [`access::Right`], which is checked before its
 //! handler runs. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
 //! unsigned records.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 #![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 

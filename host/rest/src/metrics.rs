@@ -67,7 +67,6 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Creates all metrics, at zero.
-    #[must_use]
     pub fn new() -> Self {
         Self {
             requests: Family::default(),
@@ -79,7 +78,6 @@ impl Metrics {
     }
 
     /// Creates all metrics for a node that may have a data folder.
-    #[must_use]
     pub fn with_data_dir(data_dir: Option<PathBuf>) -> Self {
         Self { data_dir, ..Self::new() }
     }
@@ -91,7 +89,6 @@ impl Metrics {
     }
 
     /// The series that all roles export: those of the process, of the release and of the API.
-    #[must_use]
     pub fn common_series(&self, role: Role) -> Series {
         let mut series = Series::default();
         process::add_process(&mut series.process);
@@ -142,7 +139,6 @@ impl Series {
     }
 
     /// All series as text.
-    #[must_use]
     pub fn text(&self, format: Format) -> String {
         let mut text = String::new();
         // Writing to a string does not fail.
@@ -152,7 +148,6 @@ impl Series {
 }
 
 /// A histogram of durations.
-#[must_use]
 pub fn seconds() -> Histogram {
     Histogram::new(SECONDS)
 }

@@ -9,9 +9,9 @@ use std::ops::Bound;
 
 use api::problem::{Code, Problem};
 use api::view::{HistoryLinks, PageLinks, SinceView};
-use kernel::base::id::{LogIndex, NodeId, RoundId};
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::members::NodeTable;
+use kernel::{LogIndex, NodeId, RoundId};
 use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
 
 /// Maximum number of items per page.

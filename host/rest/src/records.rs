@@ -9,7 +9,7 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use kernel::base::id::{Digest, IdPrefix};
+use kernel::{Digest, IdPrefix};
 use serde::Deserialize;
 use store::Seek;
 use utoipa::IntoParams;
@@ -82,7 +82,6 @@ pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<Record
 
 /// Adds the neighbouring pages. `stored` has the first and the last sequence number, `oldest_ms` the time of the
 /// first record.
-#[must_use]
 pub fn records_page(
     records: Vec<RecordView>,
     stored: &RangeInclusive<u64>,

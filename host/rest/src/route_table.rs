@@ -41,20 +41,17 @@ pub struct RouteTable<S> {
 }
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
-    #[must_use]
     pub fn new(routes: &[Route<S>]) -> Self {
         let (router, operations) = assemble(routes);
         Self { router: router.into(), operations }
     }
 
-    #[must_use]
     pub fn with_state(&self, state: S) -> Routes {
         Routes { router: self.router.clone().with_state(state), operations: self.operations.clone() }
     }
 }
 
 /// The handlers of these routes, with their description.
-#[must_use]
 pub fn describe<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> OpenApiRouter<S> {
     assemble(routes).0
 }

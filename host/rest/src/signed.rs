@@ -3,7 +3,7 @@
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
 use kernel::base::envelope;
-use kernel::base::id::{NodeId, Signature};
+use kernel::{NodeId, Signature};
 use serde_json::{Map, Value};
 
 use super::input::parse_object;
@@ -11,7 +11,6 @@ use super::input::parse_object;
 /// The content of an envelope. The signature is not verified yet.
 #[derive(Clone, Debug)]
 pub struct UnverifiedPayload {
-    /// Public key of the signer.
     pub signer: NodeId,
     /// The payload as received.
     pub payload: Vec<u8>,

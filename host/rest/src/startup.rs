@@ -4,12 +4,13 @@
 //! reports that the process is alive, and `/readyz` and `/startupz` report what the start waits for. All other requests
 //! wait until the node has started, for at most 30 s.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
+use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
@@ -32,7 +33,7 @@ struct Inner {
 impl StartupRouter {
     /// Sets what the start waits for, as shown by `/readyz`.
     pub fn set_waiting_for(&self, condition: &'static str) {
-        *self.inner.waiting_for.lock().unwrap_or_else(PoisonError::into_inner) = condition;
+        *self.inner.waiting_for.lock() = condition;
     }
 
     /// Opens all routes when the node has started. Further calls have no effect.
@@ -69,7 +70,7 @@ impl StartupRouter {
     }
 
     fn starting(&self) -> Response {
-        let condition = *self.inner.waiting_for.lock().unwrap_or_else(PoisonError::into_inner);
+        let condition = *self.inner.waiting_for.lock();
         let condition = if condition.is_empty() { "the node is starting" } else { condition };
         let problem = Problem::new(Code::NotReady, condition).with("ready", false);
         problem.hint("wait; the node's log shows what it is waiting for").response(None)

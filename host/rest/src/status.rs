@@ -7,7 +7,7 @@ use api::view;
 use api::view::Status;
 use axum::extract::State;
 use axum::response::Response;
-use kernel::base::id::ProtocolVersion;
+use kernel::ProtocolVersion;
 use serde::Deserialize;
 use utoipa::IntoParams;
 

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{ConnectInfo, Request};
 use axum::response::Response;
 use net::listen::network;
+use parking_lot::{Mutex, MutexGuard};
 
 /// A response up to this size does not count. The limit of connections is enough for those.
 pub const SMALL_BYTES: usize = 64 << 10;
@@ -63,7 +64,7 @@ impl UnsentResponses {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Client, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -18,7 +18,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
-use kernel::base::id::{LogIndex, NodeId};
+use kernel::{LogIndex, NodeId};
 use net::listen::http::ConnectionCloser;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -214,7 +214,6 @@ pub struct RecordPosition {
 }
 
 /// The position after all records of the batch that was sealed at this log index.
-#[must_use]
 pub const fn end_of_batch(at: LogIndex) -> RecordPosition {
     RecordPosition { sealed_at: at, index: u32::MAX }
 }

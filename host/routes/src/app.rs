@@ -7,8 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::State;
+use kernel::{FeatureLevel, State};
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
 use rest::input::ReadLevel;
 use rest::{Answer, store_failed};

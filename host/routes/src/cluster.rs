@@ -11,11 +11,9 @@ use api::view::{MemberChanged, MemberView, Members, name_of, non_empty, nonzero_
 use axum::extract::State;
 use axum::http::StatusCode;
 use config::{self, PeerAddress};
-use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::REASON_BYTES;
-use kernel::machine::command::{Command, OperateOnce, Operation};
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::is_printable;
+use kernel::{Command, Digest, NodeId, OperateOnce, Operation, Rejection, Reply};
 use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::tag::Tag;
@@ -124,7 +122,7 @@ pub async fn state(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Agreed>, Problem> {
-    let summarize = |state: &kernel::machine::state::State| Agreed {
+    let summarize = |state: &kernel::State| Agreed {
         applied: state.meta.applied.0,
         round: nonzero_round(state.meta.settled),
         digest: state.digest().to_string(),
@@ -157,7 +155,7 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
     require_key_support(app).await?;
     let request = Digest::of(describe_change(&change).as_bytes());
     let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
-    let read_stored = move |state: &kernel::machine::state::State| {
+    let read_stored = move |state: &kernel::State| {
         (state.answered_request(&key).cloned(), state.answered_request(&target_key).cloned())
     };
     let (answered, begun) = app.read(app.await_linearizable().await?, read_stored).await?.body;
@@ -244,7 +242,7 @@ fn change_problem(error: ChangeError) -> Problem {
 }
 
 /// All members, ordered by replica number.
-fn member_views(members: &[raft::Member], state: &kernel::machine::state::State) -> Vec<MemberView> {
+fn member_views(members: &[raft::Member], state: &kernel::State) -> Vec<MemberView> {
     let is_leader_known = members.iter().any(|member| member.leader);
     let view = |member: &raft::Member| MemberView {
         node: member.key.to_string(),

@@ -5,9 +5,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use kernel::base::id::{Digest, LogIndex, NodeId};
-use kernel::machine::command::{Operate, Operation};
-use kernel::machine::features::FeatureLevel;
+use kernel::{Digest, FeatureLevel, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
 use rest::tag::{IfNoneMatch, Tag, TagList};
@@ -135,9 +133,6 @@ impl FromRequestParts<App> for ChangeAuthor {
 
 /// Checks that all supers support idempotency keys. Otherwise the request is rejected: without its key, a repetition would have a
 /// second effect.
-///
-/// # Errors
-/// `keys_unsupported`, or no leader can be reached.
 pub async fn require_key_support(app: &App) -> Result<(), Problem> {
     if app.has_level(FeatureLevel::TWO).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
 }

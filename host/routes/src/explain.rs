@@ -22,12 +22,8 @@ use api::view::{
     FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of,
     non_empty, nonzero_round,
 };
-use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::base::limits::OBJECTION_PAUSE_MS;
-use kernel::base::standing::Standing;
 use kernel::checks::CheckMode;
-use kernel::machine::outcome::Move;
-use kernel::machine::state::State;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::policies::decide::Slot;
@@ -35,6 +31,7 @@ use kernel::replay::outlook::Outlook;
 use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
+use kernel::{Digest, Move, NodeId, RoundId, Standing, State};
 use store::{Store, StoreError};
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 pub use stored::{StoredChecks, has_failed_check};
@@ -106,9 +103,6 @@ struct Background {
 
 /// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
 /// other members it is the last settled one. Blocks the thread.
-///
-/// # Errors
-/// [`ExplainError`].
 pub fn explain(
     cluster: &impl ReadState,
     store: &Store,

@@ -5,7 +5,7 @@ pub mod fit;
 use api::problem::{Code, Problem};
 use api::view::{ForecastFit, NetworkForecast, NodeForecast, ReliabilityView};
 use axum::extract::State;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use rest::input::{QueryParams, ReadQuery};
 
 use crate::App;

@@ -5,16 +5,6 @@
 //! views of [`api::view`]. Reads run outside of the super's main loop.
 //!
 //! Invariant: each change of the cluster is an entry in the log, and the response is sent when the entry is durable.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 #![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 

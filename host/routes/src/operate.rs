@@ -4,11 +4,9 @@
 use api::problem::{Code, Problem};
 use api::view::{Changed, EffectiveFrom};
 use axum::http::StatusCode;
-use kernel::base::id::{Digest, NodeId, RoundId};
-use kernel::machine::command::{Command, OperateIf, OperateOnce, Operation};
-use kernel::machine::outcome::{Rejection, Reply};
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::operator::idempotency::request_digest;
+use kernel::{Command, Digest, NodeId, OperateIf, OperateOnce, Operation, Rejection, Reply, RoundId};
 
 use crate::App;
 use crate::conditions::{ChangeAuthor, require_key_support};

@@ -12,12 +12,10 @@ use api::problem::{Code, Problem};
 use api::view::{Ownership, RetirementView, current_key};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::base::id::NodeId;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::Rejection;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::members::Member;
 use kernel::members::owner::OwnerRequest;
+use kernel::{Command, NodeId, Rejection};
 
 use crate::App;
 use crate::nodes::no_member;

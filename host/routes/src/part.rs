@@ -9,7 +9,7 @@ use api::view::{Check, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::operator::names::NamedOperator;
 use rest::input::ReadLevel;
 use rest::metrics::Series;

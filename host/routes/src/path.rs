@@ -5,8 +5,8 @@ use std::str::FromStr;
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
-use kernel::base::id::{NodeId, RoundId};
 use kernel::policies::decide::Slot;
+use kernel::{NodeId, RoundId};
 use rest::idempotency;
 
 use crate::App;
@@ -37,15 +37,9 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
 /// A type that can be parsed from the path.
 pub trait PathValue: Sized + Send {
     /// Parses the parameter.
-    ///
-    /// # Errors
-    /// A problem with the reason.
     fn read(text: &str) -> Result<Self, Problem>;
 
     /// Parses the parameter, or completes a shortened one from the data of this node.
-    ///
-    /// # Errors
-    /// A problem with the reason.
     fn find(text: &str, _: &App) -> impl Future<Output = Result<Self, Problem>> + Send {
         std::future::ready(Self::read(text))
     }
@@ -74,9 +68,6 @@ impl PathValue for Slot {
 }
 
 /// Rejects the slots whose policies decide no rounds, on routes that simulate or replay rounds.
-///
-/// # Errors
-/// `not_of_rounds`, `not_replayable`.
 pub fn require_round_slot(slot: Slot) -> Result<(), Problem> {
     match slot {
         Slot::Reward | Slot::Ban => Ok(()),

@@ -8,8 +8,8 @@ pub mod stage;
 use api::problem::Problem;
 use api::view::PoliciesView;
 use axum::extract::State;
-use kernel::base::id::Digest;
-use kernel::machine::state::State as Cluster;
+use kernel::Digest;
+use kernel::State as Cluster;
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 

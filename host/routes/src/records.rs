@@ -12,8 +12,8 @@ use api::view::{CertificateView, RecordView, RecordsPage};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, Digest, IdPrefix, LogIndex};
 use kernel::records::order::{Batch, BatchContents};
+use kernel::{ClusterId, Digest, IdPrefix, LogIndex};
 use rest::Answer;
 use rest::capacity::blocking;
 use rest::records::{RecordReader, records_page};
@@ -114,7 +114,7 @@ struct BatchSnapshot {
 }
 
 impl BatchSnapshot {
-    fn of(state: &kernel::machine::state::State, batch: &Arc<Batch>) -> Self {
+    fn of(state: &kernel::State, batch: &Arc<Batch>) -> Self {
         let contents = state.contents.get(&batch.number).map(Arc::clone);
         Self { cluster: state.meta.cluster.clone(), batch: Arc::clone(batch), contents }
     }

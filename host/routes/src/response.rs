@@ -3,8 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use kernel::base::id::LogIndex;
-use kernel::machine::state::State;
+use kernel::{LogIndex, State};
 use rest::input::READ_HEADER;
 use serde::Serialize;
 
@@ -46,9 +45,6 @@ impl<A, T> ReadResponse<(A, T)> {
 
 impl<T, E> ReadResponse<Result<T, E>> {
     /// Moves the result out of the response, like `Option::transpose`.
-    ///
-    /// # Errors
-    /// The error in the body.
     pub fn transpose(self) -> Result<ReadResponse<T>, E> {
         let (freshness, applied) = (self.freshness, self.applied);
         self.body.map(|body| ReadResponse { freshness, applied, body })

@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::{Code, Problem};
-use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError, is_name};
-use kernel::machine::state::State;
 use kernel::members::Member;
+use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State, is_name};
 use rest::short_ids::single;
 
 use crate::App;
@@ -48,9 +47,6 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
 
 /// Like [`find_node`] for several texts, with one pass over the members. In the name of the parameter, `[]` gets the
 /// position of the text that an error is about.
-///
-/// # Errors
-/// The error for the first text that has one.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
     let (name, invalid) = (origin.name(), origin.code());
     let parsed: Vec<_> = texts.iter().map(|text| NodeId::parse(text)).collect();
@@ -116,9 +112,6 @@ async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Pr
 }
 
 /// Reads the digest of a policy, or completes it, like [`find_node`].
-///
-/// # Errors
-/// As [`find_node`], but with `unknown_policy`.
 pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest, Problem> {
     let (name, invalid) = (origin.name(), origin.code());
     let error = match text.parse::<Digest>() {

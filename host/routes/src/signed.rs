@@ -4,10 +4,8 @@ use api::envelope::Envelope;
 use api::payload::PayloadKind;
 use api::problem::{Code, Problem};
 use axum::extract::Request;
-use kernel::base::id::ClusterId;
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
 use kernel::signed::{Proof, ProofError};
+use kernel::{ClusterId, Command, State};
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, body, parse_object};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kernel::base::id::NodeId;
-use kernel::machine::state::State as Cluster;
+use kernel::NodeId;
+use kernel::State as Cluster;
 use kernel::members::Member;
 use rest::paging::Cursor;
 use store::{Direction, Page, Seek};
@@ -48,9 +48,6 @@ impl App {
 }
 
 /// Parses the parameter `sort` to one of the fields, and whether the order is descending.
-///
-/// # Errors
-/// `bad_query` with the possible values.
 pub fn parse_sort<F: Copy>(text: &str, fields: &[(&str, F)]) -> Result<(F, bool), Problem> {
     let (name, is_descending) = text.strip_prefix('-').map_or((text, false), |name| (name, true));
     let field = fields.iter().find(|(known, _)| *known == name);

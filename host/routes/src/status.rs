@@ -82,7 +82,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
 }
 
 /// The state of the records as text for the API.
-fn records_state(state: &kernel::machine::state::State, stuck: &[u64]) -> String {
+fn records_state(state: &kernel::State, stuck: &[u64]) -> String {
     match (stuck.first(), state.validators.set.len()) {
         (Some(batch), _) => format!("stuck({batch})"),
         (None, 0) => "no validators".into(),

@@ -6,16 +6,6 @@
 //!
 //! A process may run many nodes, as the demo does. Nodes share only the TLS provider and the process's limit of open
 //! files.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 mod access;

@@ -70,9 +70,6 @@ pub struct Node {
 
 impl Node {
     /// Starts a node, and returns when its API is available. A super may still wait to be added to a cluster.
-    ///
-    /// # Errors
-    /// An error whose message says what is missing or wrong, where, and how to fix it.
     pub fn start(config: Config, options: Options, start_role: StartRole) -> Starting {
         Box::pin(Self::start_role(config, options, start_role))
     }
@@ -103,25 +100,21 @@ impl Node {
     }
 
     /// The data that the node's API shows.
-    #[must_use]
     pub fn context(&self) -> Arc<Context> {
         Arc::clone(&self.context)
     }
 
     /// The address at which other nodes reach this node; `None` on a follower, which accepts no connections from nodes.
-    #[must_use]
     pub const fn grpc_address(&self) -> Option<SocketAddr> {
         self.grpc
     }
 
     /// The background work of the node. A task that fails stops the node.
-    #[must_use]
     pub const fn tasks(&self) -> &Tasks {
         &self.tasks
     }
 
     /// The address of the REST API.
-    #[must_use]
     pub const fn rest_address(&self) -> SocketAddr {
         self.rest
     }

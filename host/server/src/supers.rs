@@ -1,7 +1,7 @@
 //! The supers that a node of another role knows.
 
 use config::PeerAddress;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::known_peers::KnownPeers;
 use net::tasks::{Tasks, infallible};
 use tokio::sync::watch;

@@ -4,10 +4,8 @@
 //! member's lines are therefore found by reading rounds. The work for one page is limited by the entries that are read,
 //! not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::base::units::Points;
-use kernel::machine::outcome::{LedgerLine, LineKind, RoundRecord};
 use kernel::points::ledger::Account;
+use kernel::{LedgerLine, LineKind, LogIndex, MemberNumber, NodeId, Points, RoundId, RoundRecord};
 use redb::{Range, ReadTransaction, ReadableTable, StorageError};
 
 use crate::Store;
@@ -210,18 +208,12 @@ impl Store {
     /// The keys around the ledger lines of a period, from `from_ms` until before `to_ms`. All its lines follow the first
     /// key, and none follows the second. The lines next to the keys can be outside of the period, because only the
     /// times of rounds and days are known here.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn line_keys_between(&self, from_ms: u64, to_ms: u64) -> Result<(LineKey, LineKey), StoreError> {
         line_keys_between(&self.reader()?, from_ms, to_ms)
     }
 
     /// The first and the last round of a sum that has points of a key, and rounds on both sides of a time. `member` is the
     /// key's member number.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn sum_across(
         &self,
         node: NodeId,
@@ -249,9 +241,6 @@ impl Store {
     }
 
     /// Dates lines that lie after a later rewind of the time at that rewind, so that dates follow the order of lines.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn correct_dates(&self, lines: &mut [AccountLine]) -> Result<(), StoreError> {
         let meta = meta::read(&self.reader()?)?.unwrap_or_default();
         for AccountLine { line, .. } in lines {
@@ -262,9 +251,6 @@ impl Store {
 
     /// Calls `read` for a page of an account, at a position from an earlier page. Returns `None` if the rounds around the
     /// position have become a sum since then. A reader that continued there would count some points twice, or miss them.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn continue_account(
         &self,
         seek: Option<Seek<LineKey>>,

@@ -5,12 +5,9 @@
 
 use std::iter::Peekable;
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{ChangeLogEntry, LedgerLine, Move};
-use kernel::machine::state::State;
 use kernel::points::statement::{SignedStatement, StatementLink};
 use kernel::replay::audit::StoredRows;
+use kernel::{ChangeLogEntry, Command, LedgerLine, LogIndex, Move, RoundId, State};
 use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;
@@ -33,26 +30,17 @@ pub struct PackedRound {
 }
 
 /// Decodes a stored command.
-///
-/// # Errors
-/// [`StoreError::Damaged`].
 pub fn unpack_command((index, row): &PackedCommand) -> Result<Command, StoreError> {
     entry::unpack(index.0, row)
 }
 
 /// Decodes the result of [`Store::packed_state`]. The state lists its components without their bytes.
-///
-/// # Errors
-/// [`StoreError::Damaged`].
 pub fn unpack_state(index: LogIndex, row: &[u8]) -> Result<State, StoreError> {
     if row.is_empty() { Ok(State::default()) } else { keyframe::unpack(index.0, row) }
 }
 
 impl Store {
     /// The log indexes of all states from which history can be replayed, ascending. 0 stands for the empty state.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn replay_starts(&self) -> Result<Vec<LogIndex>, StoreError> {
         let reader = self.reader()?;
         let mut starts = Vec::from_iter(begins_with_creation(&reader)?.then_some(LogIndex(0)));
@@ -63,9 +51,6 @@ impl Store {
     }
 
     /// The latest state at or before a log index from which history can be replayed, with its own log index.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn packed_state(&self, latest: LogIndex) -> Result<Option<(LogIndex, Vec<u8>)>, StoreError> {
         let reader = self.reader()?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;
@@ -77,9 +62,6 @@ impl Store {
 
     /// The commands after `after` up to the settlement of `round`. Stops after the command that reaches `max_bytes`.
     /// `None` if history does not reach back to `after`.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn packed_round(
         &self,
         after: LogIndex,
@@ -119,9 +101,6 @@ impl Store {
 
     /// The newest sealed statement of `round` or an earlier round. The search follows the links from `latest`. `None` if
     /// history has no such statement.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn sealed_statement(
         &self,
         latest: StatementLink,
@@ -141,9 +120,6 @@ impl Store {
     }
 
     /// A reader of the rows that the commands after `after` wrote.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn history_rows(&self, after: LogIndex) -> Result<HistoryRows, StoreError> {
         let reader = self.reader()?;
         let mut lines = Cursor::open(&reader, LINES, line::decode_row, |row| row.index)?;
@@ -177,9 +153,6 @@ pub struct HistoryRows {
 
 impl HistoryRows {
     /// The rows up to a log index that were not returned yet, and the record of the round that this entry `settled`.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn take(&mut self, index: LogIndex, settled: Option<RoundId>) -> Result<StoredRows, StoreError> {
         Ok(StoredRows {
             round: settled.map(|settled| round::read(&self.reader, settled)).transpose()?.flatten(),

@@ -1,14 +1,9 @@
 //! Stores the result of several commands, and the last applied log index, in one durable transaction.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 
-use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId};
-use kernel::machine::command::{Command, Entry};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::state::Meta;
 use kernel::policies::decide::Slot;
+use kernel::{ClusterId, Command, Digest, Entry, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
 use redb::{Database, Durability, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -64,9 +59,6 @@ impl Store {
     /// Stores the result of log entries: their commands as history, and `writes` as in [`Store::commit`]. Also stores
     /// the position of the last applied entry, even if no entry had a command. On success, everything is on disk. On
     /// failure, nothing takes effect.
-    ///
-    /// # Errors
-    /// As [`Store::commit`].
     pub fn commit_log(
         &self,
         commands: &[(LogIndex, &Command)],
@@ -89,7 +81,7 @@ impl Store {
             last_applied::write(&transaction, last_applied, without_log)?;
         }
         let mut bytes = file_format::history_size(&transaction)?;
-        let packer = &mut *self.packer.lock().unwrap_or_else(PoisonError::into_inner);
+        let packer = &mut *self.packer.lock();
         let (meta, replacements) = (metas(writes).next(), replaced_key::among(writes));
         if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::THREE) {
             bytes.statements.get_or_insert(0);
@@ -139,9 +131,6 @@ impl Store {
     }
 
     /// The position of the last applied log entry, and the members of the group at that point; all empty on a new disk.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn last_applied(&self) -> Result<LastApplied, StoreError> {
         let reader = self.reader()?;
         Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?
@@ -150,9 +139,6 @@ impl Store {
     }
 
     /// The cluster that this state belongs to. Its id is empty before the cluster is created.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn cluster(&self) -> Result<ClusterId, StoreError> {
         let reader = self.reader()?;
         Ok(meta::read(&reader)?.map(|meta| meta.cluster).unwrap_or_default())
@@ -160,9 +146,6 @@ impl Store {
 
     /// Whether the state was written without a log: by a restore, or by a release that had no log. The replica's first
     /// log then continues from this state.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn is_without_log(&self) -> Result<bool, StoreError> {
         let reader = self.reader()?;
         Ok(last_applied::read(&reader.open_table(LAST_APPLIED).map_err(disk_error)?)?

@@ -15,7 +15,6 @@ kernel::named_enum! {
 impl FileKind {
     /// What to do if the file is damaged or lost. A copy of an old file must never replace the log or the state: the
     /// replica would forget what it has acknowledged.
-    #[must_use]
     pub const fn remedy(self) -> &'static str {
         match self {
             Self::State | Self::Log => {

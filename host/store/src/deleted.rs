@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::LogIndex;
-use kernel::machine::outcome::RowWrite;
 use kernel::members::Profile;
+use kernel::{LogIndex, RowWrite};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -13,13 +13,14 @@ mod verified;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, io};
 
 use folder::{Directory, Folder};
-use kernel::base::id::Genesis;
+use kernel::Genesis;
 use memory::Memory;
 use overlay::Overlay;
+use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{Database, StorageBackend};
 use verified::{FileStatus, Verified};
@@ -73,7 +74,6 @@ impl Disk {
     }
 
     /// A file. It is created when the store is first opened, and only its owner can read it.
-    #[must_use]
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self::new(Medium::File(path.into()))
     }
@@ -85,29 +85,26 @@ impl Disk {
 
     /// Memory. It exists as long as a clone of this disk, so a store can be reopened on it. Opening a second store
     /// simulates a `kill -9` of the first: every later operation of the first store fails.
-    #[must_use]
     pub fn memory() -> Self {
         Self::new(Medium::Memory(Arc::new(Memory::default())))
     }
 
     /// A disk for tests, which can lose power.
     #[cfg(any(test, feature = "lossy"))]
-    #[must_use]
     pub fn lossy(lossy: &Arc<crate::lossy::LossyDisk>) -> Self {
         Self::new(Medium::Lossy(lossy.clone()))
     }
 
     /// The damage that was found since the file was last opened. All further reads from the disk and all writes fail
     /// then, although their errors may not name the cause.
-    #[must_use]
     pub fn damage(&self) -> Option<Damage> {
-        self.status().as_ref()?.damage.get().cloned()
+        self.status.lock().as_ref()?.damage.get().cloned()
     }
 
     /// Stores that a segment is damaged. Returns the first damage that was found.
     pub(crate) fn report_segment(&self, path: &Path, what: String) -> Damage {
         let damage = Damage { file: path.display().to_string(), what, remedy: FileKind::Records.remedy() };
-        match self.status().as_ref() {
+        match self.status.lock().as_ref() {
             Some(status) => status.damage.get_or_init(|| damage).clone(),
             None => damage,
         }
@@ -121,10 +118,6 @@ impl Disk {
             #[cfg(any(test, feature = "lossy"))]
             Medium::Lossy(lossy) => Box::new(lossy.mount()),
         }
-    }
-
-    fn status(&self) -> MutexGuard<'_, Option<Arc<FileStatus>>> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The space that the file takes on its disk, in bytes; 0 if it is unknown, or in memory.
@@ -148,7 +141,7 @@ impl Disk {
     ) -> Result<T, StoreError> {
         let path = self.path().unwrap_or(Path::new(kind.name()));
         let status = Arc::new(FileStatus::new(path.display().to_string(), kind));
-        *self.status() = Some(Arc::clone(&status));
+        *self.status.lock() = Some(Arc::clone(&status));
         self.open_database(path, &status, cache_bytes).and_then(load).map_err(|error| {
             if let StoreError::Damaged { table, key, what } = &error {
                 return status.report(format!("row {key} of table `{table}` cannot be read: {what}")).into();
@@ -195,7 +188,6 @@ impl Disk {
 
 /// The folder with the segments of a cluster incarnation, beside the file with their index. Its name does not depend on
 /// that of the index, so one rename archives the records.
-#[must_use]
 pub fn segments_folder(index: &Path, genesis: Genesis) -> PathBuf {
     index.with_file_name(format!("records-{genesis}.segments"))
 }

@@ -7,10 +7,8 @@ mod rewards;
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{MemberNumber, NodeId, RoundId};
-use kernel::machine::outcome::LineKind;
-use kernel::machine::state::Meta;
 use kernel::points::ledger::Account;
+use kernel::{LineKind, MemberNumber, Meta, NodeId, RoundId};
 use redb::ReadTransaction;
 
 use crate::account::{line_keys_between, signed_points};
@@ -28,7 +26,6 @@ const LINE_COST: usize = 50;
 /// A node whose earnings are read, with those under the keys that it has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Earner {
-    /// Its key.
     pub node: NodeId,
     /// Its member number; `None` if it is not a member.
     pub member: Option<MemberNumber>,
@@ -85,9 +82,6 @@ pub struct Earnings {
 impl Store {
     /// The income of some nodes in the periods between ascending `edges_ms`. A period includes its first edge. `None` if
     /// that would take too long, because there are too many ledger lines, or rounds without subtotals.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn earnings(&self, earners: &[Earner], edges_ms: &[u64]) -> Result<Option<Earnings>, StoreError> {
         let (reader, periods) = (self.reader()?, edges_ms.len().saturating_sub(1));
         let (from_ms, to_ms) = (edges_ms.first().copied().unwrap_or(0), edges_ms.last().copied().unwrap_or(0));

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use kernel::base::id::{Genesis, LogIndex};
+use kernel::{Genesis, LogIndex};
 
 use crate::damage::{Damage, FileKind};
 

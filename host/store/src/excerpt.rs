@@ -2,11 +2,7 @@
 //!
 //! Rows are copied as they are stored. The reader inflates and applies them, so an excerpt costs a super little.
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::RoundRecord;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
+use kernel::{Command, LogIndex, RoundId, RoundRecord, Settings, State};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::ReadableTable;
@@ -39,13 +35,11 @@ pub struct RoundFilter {
 
 impl RoundFilter {
     /// Whether a round is after the end.
-    #[must_use]
     pub fn is_too_late(&self, round: u64, now_ms: u64) -> bool {
         self.last_round.is_some_and(|last| round > last) || self.to_ms.is_some_and(|to| now_ms >= to)
     }
 
     /// Whether a round is before the start. `end_ms` is the time of the last selected round.
-    #[must_use]
     pub fn is_too_early(&self, round: u64, now_ms: u64, end_ms: u64) -> bool {
         self.first_round.is_some_and(|first| round < first)
             || self.from_ms.is_some_and(|from| now_ms < from)
@@ -75,17 +69,11 @@ pub struct Excerpt {
 
 impl Excerpt {
     /// Decodes the result of [`Store::excerpt`].
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StoreError> {
         decode(NAME, "start", bytes)
     }
 
     /// A state from before the first round, without the bytes of components. Its entries follow in [`ExcerptPage`]s.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`].
     pub fn state(&self) -> Result<State, StoreError> {
         self.keyframe.as_ref().map_or_else(|| Ok(State::default()), |row| keyframe::unpack(0, row))
     }
@@ -97,9 +85,6 @@ pub struct ExcerptPage(std::vec::IntoIter<(u64, ByteVec)>);
 
 impl ExcerptPage {
     /// Decodes the result of [`Store::excerpt_page`].
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StoreError> {
         decode::<Vec<_>>(NAME, "page", bytes).map(|rows| Self(rows.into_iter()))
     }
@@ -115,9 +100,6 @@ impl Iterator for ExcerptPage {
 
 impl Store {
     /// The encoded [`Excerpt`] for the selected rounds; `None` if none of them can be replayed.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn excerpt(&self, filter: &RoundFilter) -> Result<Option<Vec<u8>>, StoreError> {
         let reader = self.reader()?;
         let rounds = reader.open_table(ROUNDS).map_err(disk_error)?;
@@ -158,9 +140,6 @@ impl Store {
     }
 
     /// The encoded [`ExcerptPage`] that follows the entry `after`; `None` if entries after it may have been deleted.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn excerpt_page(&self, after: LogIndex) -> Result<Option<Vec<u8>>, StoreError> {
         let reader = self.reader()?;
         let keyframes = reader.open_table(KEYFRAMES).map_err(disk_error)?;

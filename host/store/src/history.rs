@@ -10,7 +10,7 @@
 
 mod usage;
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use redb::{StorageError, WriteTransaction};
 
 use crate::Store;
@@ -60,7 +60,6 @@ impl Quota<'_> {
 
 impl Store {
     /// The limit of [`Store::history_bytes`].
-    #[must_use]
     pub const fn history_max_bytes(&self) -> u64 {
         self.history_max_bytes
     }

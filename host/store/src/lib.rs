@@ -18,16 +18,6 @@
 //! Not here, on purpose: decisions, which the kernel makes. There is no second engine for memory mode: the same code
 //! runs on an in-memory backend. There is no cache of decoded rows: the kernel has the state in memory.
 #![forbid(unsafe_code)]
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 
 mod account;
 mod append;
@@ -61,7 +51,7 @@ mod usage;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
@@ -72,7 +62,7 @@ pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
 pub use inspect::{Inspection, inspect};
-use kernel::machine::state::State;
+use kernel::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};
@@ -112,9 +102,6 @@ pub struct Store {
 impl Store {
     /// Opens the store on a disk, or creates one there. History is limited to `history_max_bytes`. Reads the whole
     /// file to verify it.
-    ///
-    /// # Errors
-    /// [`StoreError`]: each variant names the remedy.
     pub fn open(disk: &Disk, history_max_bytes: u64) -> Result<Self, StoreError> {
         disk.open(FileKind::State, CACHE_BYTES, |database| Self::of_database(disk, database, history_max_bytes))
     }

@@ -7,7 +7,7 @@
 //!
 //! Invariants: the log has no gaps, and the changes of one [`LogFile::write`] are stored together or not at all.
 
-use kernel::base::id::{ClusterId, Digest, NodeId};
+use kernel::{ClusterId, Digest, NodeId};
 use minicbor::{Decode, Encode};
 use redb::{
     Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle as _, WriteTransaction,
@@ -99,9 +99,6 @@ pub struct LogFile {
 
 impl LogFile {
     /// Opens the log on a disk, or creates one there, and verifies the checksum of every entry.
-    ///
-    /// # Errors
-    /// [`StoreError`]: each variant names the remedy.
     pub fn open(disk: &Disk) -> Result<(Self, LogHead), StoreError> {
         disk.open(FileKind::Log, CACHE_BYTES, Self::of_database)
     }
@@ -140,9 +137,6 @@ impl LogFile {
 
     /// Sets the replica that the log belongs to. Call this only once. Pass a vote if the log continues a state that was
     /// written without a log.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn bind(&self, identity: &Identity, vote: Option<Vote>) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, IDENTITY, identity)?;
@@ -153,9 +147,6 @@ impl LogFile {
     }
 
     /// Counts a start of this replica. Returns its number: 1 for the first start.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn count_start(&self) -> Result<u64, StoreError> {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let before: Option<u64> = read_meta(&reader.open_table(LOG_META).map_err(disk_error)?, STARTS)?;
@@ -168,9 +159,6 @@ impl LogFile {
 
     /// Stores that this replica is excluded from the group. Also raises the format, so that older releases reject the
     /// file: they would let the replica vote.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn exclude(&self, exclusion: &Exclusion) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, EXCLUSION, exclusion)?;
@@ -220,9 +208,6 @@ impl LogFile {
     }
 
     /// The members according to the last membership entry after an index; `None` if there is no such entry.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn members_after(&self, applied: Option<u64>) -> Result<Option<Membership>, StoreError> {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let table = reader.open_table(LOG).map_err(disk_error)?;
@@ -238,9 +223,6 @@ impl LogFile {
 
     /// The stored entries from `first` up to but not including `end`. Stops when they have at least `max_bytes` in
     /// total, so the first entry is returned even if it is larger.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn read(&self, first: u64, end: u64, max_bytes: usize) -> Result<Vec<LogEntry>, StoreError> {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let table = reader.open_table(LOG).map_err(disk_error)?;

@@ -6,9 +6,10 @@ mod folder;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use folder::Files;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use redb::StorageBackend;
 
 const SECTOR: usize = 512;
@@ -79,7 +80,7 @@ pub(crate) struct Mount {
 
 impl Power {
     fn supply(&self) -> MutexGuard<'_, Supply> {
-        self.supply.lock().unwrap_or_else(PoisonError::into_inner)
+        self.supply.lock()
     }
 
     /// Makes all operations that change a disk fail, beginning with the `at`-th one from now.
@@ -117,18 +118,15 @@ impl Power {
     }
 
     fn wait_for_thaw(&self) {
-        let supply = self.supply();
-        drop(self.thawed.wait_while(supply, |supply| supply.frozen).unwrap_or_else(PoisonError::into_inner));
+        self.thawed.wait_while(&mut self.supply(), |supply| supply.frozen);
     }
 
     /// Number of operations so far that changed a disk.
-    #[must_use]
     pub fn operations(&self) -> u64 {
         self.supply().operations
     }
 
     /// Whether an operation has failed since the last start.
-    #[must_use]
     pub fn has_failed(&self) -> bool {
         self.supply().failed
     }
@@ -165,13 +163,11 @@ impl Power {
 
 impl LossyDisk {
     /// An empty disk.
-    #[must_use]
     pub fn new(power: &Arc<Power>) -> Arc<Self> {
         Arc::new(Self { power: Arc::clone(power), inner: Mutex::default() })
     }
 
     /// Another disk with the current data of this one, as if its file were copied while it is in use.
-    #[must_use]
     pub fn copy(&self) -> Arc<Self> {
         let original = self.inner();
         let (bytes, blocks, files) = (original.current.clone(), original.blocks.clone(), original.files.copy());
@@ -194,7 +190,7 @@ impl LossyDisk {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     pub(crate) fn mount(self: &Arc<Self>) -> Mount {

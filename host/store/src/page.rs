@@ -28,7 +28,6 @@ impl<K> Seek<K> {
     }
 
     /// The direction in which the items of the page are read.
-    #[must_use]
     pub const fn direction(&self) -> Direction {
         match self {
             Self::After(_) => Direction::Forward,

@@ -7,12 +7,11 @@
 //! entry, together with the position of that entry. After a failed write, the store accepts no more results.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{io, mem};
 
-use kernel::base::id::LogIndex;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::RowWrite;
+use kernel::{Command, LogIndex, RowWrite};
+use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, ReadTransaction, ReadableDatabase as _};
 
 use crate::commit::{self, Row};
@@ -67,7 +66,7 @@ impl Results {
 
 impl Pending {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     fn lock_unless_failed(&self) -> Result<MutexGuard<'_, Queue>, StoreError> {
@@ -102,22 +101,17 @@ impl Store {
     }
 
     /// The sum of the costs of all results that a crash would lose.
-    #[must_use]
     pub fn backlog(&self) -> u64 {
         self.pending.lock().backlog
     }
 
     /// Whether a crash would lose the result of an entry up to this log index.
-    #[must_use]
     pub fn needs_checkpoint(&self, up_to: u64) -> bool {
         let queue = self.pending.lock();
         queue.durable < queue.queued.min(Some(up_to))
     }
 
     /// Makes all queued results durable, in one transaction.
-    ///
-    /// # Errors
-    /// As [`Store::commit`], but the store must be reopened after any error.
     pub fn checkpoint(&self) -> Result<(), StoreError> {
         self.write_queue(true)
     }
@@ -134,7 +128,7 @@ impl Store {
         if is_done(&self.pending.lock()) {
             return Ok(());
         }
-        let _writer = self.pending.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = self.pending.writer.lock();
         let (results, last, cost) = {
             let mut queue = self.pending.lock_unless_failed()?;
             // The writer that this call has waited for may have done the work.

@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::base::standing::Standing;
-use kernel::machine::command::{Command, Settle};
-use kernel::machine::outcome::{ChangeLogEntry, LedgerLine, Move, RoundRecord};
 use kernel::points::ledger::Account;
+use kernel::{
+    ChangeLogEntry, Command, LedgerLine, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord, Settle, Standing,
+};
 use redb::{AccessGuard, Range, ReadOnlyTable, ReadableDatabase as _, ReadableTable, StorageError};
 
 use crate::Store;
@@ -36,8 +35,6 @@ pub struct MoveKey {
 }
 
 impl MoveKey {
-    /// The key of a move.
-    #[must_use]
     pub const fn of(row: &Move) -> Self {
         Self { round: row.round, index: row.index, node: row.node }
     }
@@ -54,13 +51,11 @@ pub struct LineKey {
 
 impl LineKey {
     /// The key of a line of the ledger.
-    #[must_use]
     pub const fn of_line(row: &LedgerLine) -> Self {
         Self { index: row.index, part: row.part }
     }
 
     /// The key of a line of the change log.
-    #[must_use]
     pub const fn of_change(row: &ChangeLogEntry) -> Self {
         Self { index: row.index, part: row.part }
     }
@@ -68,9 +63,6 @@ impl LineKey {
 
 impl Store {
     /// Settled rounds, without their columns (`members`, `presence`, `points`, `reasons` are empty).
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn rounds(&self, seek: Option<Seek<RoundId>>, limit: usize) -> Result<Page<RoundRecord, RoundId>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
@@ -91,26 +83,17 @@ impl Store {
     }
 
     /// One settled round with its columns; `None` if it is not settled yet or no longer stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn round(&self, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
         round::read(&self.reader()?, round)
     }
 
     /// The oldest round that is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::MustReopen`].
     pub fn oldest_round(&self) -> Result<Option<RoundId>, StoreError> {
         let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         Ok(table.first().map_err(disk_error)?.map(|(key, _)| RoundId(key.value())))
     }
 
     /// The command that settled a round, with all observations and decisions; `None` if it is not stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn settlement(&self, round: RoundId) -> Result<Option<Settle>, StoreError> {
         let reader = self.reader()?;
         let Some(row) = reader.open_table(ROUNDS).map_err(disk_error)?.get(round.0).map_err(disk_error)? else {
@@ -124,17 +107,11 @@ impl Store {
     }
 
     /// The command of a log entry; `None` if it is not stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn entry(&self, index: LogIndex) -> Result<Option<Command>, StoreError> {
         entry::read(&self.reader()?, index)
     }
 
     /// Changes of standing of all nodes, or of one node, also under the keys that it had before.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn moves(
         &self,
         node: Option<NodeId>,
@@ -166,9 +143,6 @@ impl Store {
 
     /// Changes to one standing, of all nodes. As most moves may be to other standings, the number of moves that are
     /// read for a page is limited. A page may therefore have fewer items than requested although `next` is set.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn moves_to(
         &self,
         to: Standing,
@@ -181,9 +155,6 @@ impl Store {
     }
 
     /// Lines of the change log.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn changes(
         &self,
         seek: Option<Seek<LineKey>>,
@@ -201,9 +172,6 @@ impl Store {
     /// set.
     ///
     /// A key that has replaced another continues its account `earned`, and gets its lines up to the replacement.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn lines(
         &self,
         node: NodeId,
@@ -241,9 +209,6 @@ impl Store {
     }
 
     /// Whether history has the account of a key that is neither a member nor has a wallet any more.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn has_past_account(&self, node: NodeId) -> Result<bool, StoreError> {
         Ok(!self.past_numbers(&node)?.is_empty() || !self.lines(node, None, None, 1)?.items.is_empty())
     }
@@ -251,9 +216,6 @@ impl Store {
     /// Ledger lines that move points from or to the treasury, of all keys. The points of rounds are not included,
     /// because they are in the rounds' records. The number of lines that are read for a page is limited, so a page may
     /// have fewer items than requested although `next` is set.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn lines_of_treasury(
         &self,
         seek: Option<Seek<LineKey>>,
@@ -267,9 +229,6 @@ impl Store {
 
     /// The space that history takes in the file, in bytes. Queued results are left out, so that metrics do not wait
     /// for a slow disk.
-    ///
-    /// # Errors
-    /// [`StoreError::MustReopen`].
     pub fn history_bytes(&self) -> Result<u64, StoreError> {
         let bytes = crate::rows::file_format::read_history_size(&self.database.begin_read().map_err(disk_error)?)?;
         Ok(bytes.span + bytes.audit)

@@ -32,14 +32,15 @@ mod seal;
 mod segments;
 pub(crate) mod view;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 pub(crate) use change::Change;
 #[cfg(test)]
 pub(crate) use index::digest_prefix;
-use kernel::base::id::{Genesis, LogIndex};
+use kernel::{Genesis, LogIndex};
 pub use lookup::{RecordTotals, SequencePosition};
 pub(crate) use open_files::OpenFiles;
+use parking_lot::{Mutex, RwLock};
 pub use pending::{PendingBatch, SignPermission};
 pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
 use view::View;
@@ -91,9 +92,6 @@ pub(crate) struct WriteFailure {
 impl Records {
     /// Opens the records of a cluster incarnation on a disk, or creates them there. Reads all their files, and
     /// migrates an older format.
-    ///
-    /// # Errors
-    /// [`StoreError`]: each variant names the remedy; [`StoreError::OtherCluster`] for the records of another genesis.
     pub fn open(disk: &Disk, genesis: Genesis) -> Result<Self, StoreError> {
         Self::open_with(disk, genesis, Tuning::NODE)
     }
@@ -111,52 +109,43 @@ impl Records {
     }
 
     /// Why records cannot be stored: a file is damaged, or the disk has rejected a write and accepted none since.
-    #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.disk.damage().map(|damage| damage.to_string()).or_else(|| self.lock_failure().error.clone())
+        self.disk.damage().map(|damage| damage.to_string()).or_else(|| self.failure.lock().error.clone())
     }
 
     /// Whether all writes fail, and reads may fail, until [`Records::reopen`] succeeds.
-    #[must_use]
     pub fn must_reopen(&self) -> bool {
-        self.disk.damage().is_some() || self.lock_failure().must_reopen
-    }
-
-    fn lock_failure(&self) -> MutexGuard<'_, WriteFailure> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disk.damage().is_some() || self.failure.lock().must_reopen
     }
 
     /// Reopens and verifies the files, as a new process would. All acknowledged changes are there; changes that had not
     /// finished may be there too. Does nothing unless [`Records::must_reopen`].
-    ///
-    /// # Errors
-    /// As [`Records::open`]. Retry later if the disk still fails, or a read is still running ([`StoreError::InUse`]).
     pub fn reopen(&self) -> Result<(), StoreError> {
-        let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = self.writer.lock();
         let Some(error) = self.failure().filter(|_| self.must_reopen()) else {
             return Ok(());
         };
         // Opening the disk clears its damage, but the failure must last until the file is open.
         let rejected =
-            std::mem::replace(&mut *self.lock_failure(), WriteFailure { error: Some(error), must_reopen: true });
-        let set_files = |open| *self.files.write().unwrap_or_else(PoisonError::into_inner) = open;
+            std::mem::replace(&mut *self.failure.lock(), WriteFailure { error: Some(error), must_reopen: true });
+        let set_files = |open| *self.files.write() = open;
         // Close the old handle first, because it has locked the file. Readers fail meanwhile instead of waiting.
         set_files(None);
         let opened = OpenFiles::open(&self.disk, self.genesis, self.tuning, false);
         set_files(Some(Arc::new(opened?)));
-        *self.lock_failure() = WriteFailure { must_reopen: false, ..rejected };
+        *self.failure.lock() = WriteFailure { must_reopen: false, ..rejected };
         Ok(())
     }
 
     pub(crate) fn files(&self) -> Result<Arc<OpenFiles>, StoreError> {
-        let open = self.files.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let open = self.files.read().clone();
         open.ok_or_else(|| disk_error(redb::Error::PreviousIo))
     }
 
     /// Stores the error if the disk rejected a write.
     fn store_failure<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(StoreError::MustReopen { source }) = &result {
-            let mut failure = self.lock_failure();
+            let mut failure = self.failure.lock();
             // The errors after the first one do not name the cause.
             if !failure.must_reopen && self.disk.damage().is_none() {
                 *failure = WriteFailure { error: Some(source.to_string()), must_reopen: true };
@@ -168,27 +157,18 @@ impl Records {
     /// Whether the file is new, and [`Records::set_abstain_to`] was not called yet. A validator that lost its file does
     /// not know what it has signed, so it must call that method before it signs. Until then, the result stays `true`,
     /// even after a restart.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn is_fresh(&self) -> Result<bool, StoreError> {
         Ok(self.abstain_row()?.is_none())
     }
 
     /// The last batch that this validator must not sign: it abstains from all batches up to and including this one. 0
     /// if it may sign all batches.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn abstain_to(&self) -> Result<u64, StoreError> {
         Ok(self.abstain_row()?.unwrap_or(0))
     }
 
     /// Makes this validator abstain from all batches up to and including `batch`, because it may have signed them and
     /// lost the rows about them. A lower number than the stored one changes nothing.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn set_abstain_to(&self, batch: u64) -> Result<(), StoreError> {
         self.change(|change| {
             let batch = change.view.value::<u64>(rows::ABSTAIN)?.unwrap_or(0).max(batch);
@@ -202,18 +182,12 @@ impl Records {
 
     /// Log index of the last seal before the first gap. Every batch up to this seal is stored, was pruned or was
     /// skipped. It is 0 before the first seal.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn complete_to(&self) -> Result<LogIndex, StoreError> {
         Ok(self.read(View::tally)?.complete)
     }
 
     /// Skips gaps up to a log index, because no node has the missing batches any more, or because they are not needed.
     /// Stored batches remain, and missing ones that still arrive are stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn skip_to(&self, at: LogIndex) -> Result<(), StoreError> {
         self.change(|change| {
             change.tally.complete = change.tally.complete.max(at);
@@ -241,10 +215,10 @@ impl Records {
         &self,
         work: impl FnOnce(&mut Change<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writer = self.writer.lock();
         let (is_written, answer) = self.store_failure(self.files().and_then(|open| open.change(work)))?;
         if is_written {
-            *self.lock_failure() = WriteFailure::default();
+            *self.failure.lock() = WriteFailure::default();
         }
         Ok(answer)
     }

@@ -3,9 +3,7 @@
 //! Invariant: the result is exactly the state that `apply` left, except for the bytes of components. If that state
 //! cannot be restored, the result is `None`.
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
+use kernel::{Command, LogIndex, RoundId, State};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::pack::Packer;
@@ -24,9 +22,6 @@ impl Store {
     /// Stores the current state as a keyframe, from which later rounds can be replayed. Packing runs in parallel with
     /// commits. It takes about 100 ms for a large cluster, so do not call this on a thread that serves requests.
     /// Returns the log index of the keyframe; `None` if there is no cluster yet, or the state is too large.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn store_keyframe(&self) -> Result<Option<LogIndex>, StoreError> {
         let reader = self.reader()?;
         let index = meta::read_applied(&reader)?;
@@ -49,9 +44,6 @@ impl Store {
     /// The state after a log index, without the bytes of components. `None` if this log index is not applied yet, if
     /// history does not reach back far enough, or if too many commands would have to be replayed. Takes seconds for a
     /// large cluster.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn state_at(&self, index: LogIndex) -> Result<Option<State>, StoreError> {
         let reader = self.reader()?;
         if index > meta::read_applied(&reader)? {
@@ -80,9 +72,6 @@ impl Store {
     /// Passes the commands after `after` up to `last` to `take`, oldest first, until `take` returns `false`. `after` is
     /// the last command that the caller has processed, or 0 to start with the oldest stored command. Returns `false` if
     /// history no longer contains `after`: commands may be missing then.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn for_each_command(
         &self,
         after: LogIndex,
@@ -101,7 +90,6 @@ impl Store {
 
 /// Whether a keyframe is due: `settled` is the last settled round, `last_keyframe` the last settled round in the latest
 /// keyframe.
-#[must_use]
 pub const fn keyframe_is_due(settled: RoundId, last_keyframe: RoundId) -> bool {
     settled.0 / KEYFRAME_ROUNDS > last_keyframe.0 / KEYFRAME_ROUNDS
 }

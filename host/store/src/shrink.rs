@@ -21,9 +21,6 @@ pub(crate) const DELETIONS_PER_STEP: usize = 4_096;
 impl Store {
     /// Deletes all history beyond the limits, and compacts the file if a quarter of it is free. Returns the number of
     /// bytes by which the file has shrunk.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`], [`StoreError::DamagedFile`] or [`StoreError::MustReopen`].
     pub fn shrink(&mut self) -> Result<u64, StoreError> {
         let now_ms = meta::read(&self.reader()?)?.map_or(0, |meta| meta.stamp_ms);
         let mut packer = Packer::new();

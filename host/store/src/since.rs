@@ -1,6 +1,6 @@
 //! Since when history is complete. Its oldest part is deleted when it reaches its limit.
 
-use kernel::base::id::{LogIndex, RoundId};
+use kernel::{LogIndex, RoundId};
 use redb::{ReadTransaction, ReadableTable};
 
 use crate::Store;
@@ -21,9 +21,6 @@ pub struct Since {
 
 impl Store {
     /// The oldest settled round. `None` if no round is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn rounds_since(&self) -> Result<Option<Since>, StoreError> {
         let table = self.reader()?.open_table(ROUNDS).map_err(disk_error)?;
         let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
@@ -32,17 +29,11 @@ impl Store {
     }
 
     /// The round since which the lines of all accounts are complete; `None` if no round is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn lines_since(&self) -> Result<Option<Since>, StoreError> {
         Ok(oldest_summed(&self.reader()?)?.map(|first| Since { round: Some(first.round), now_ms: first.now_ms }))
     }
 
     /// The oldest change of standing; `None` if none is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn moves_since(&self) -> Result<Option<Since>, StoreError> {
         let table = self.reader()?.open_table(MOVES).map_err(disk_error)?;
         let Some((key, row)) = table.first().map_err(disk_error)? else { return Ok(None) };
@@ -51,9 +42,6 @@ impl Store {
     }
 
     /// The oldest line of the change log; `None` if none is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn changes_since(&self) -> Result<Option<Since>, StoreError> {
         let reader = self.reader()?;
         let changes = reader.open_table(CHANGES).map_err(disk_error)?;

@@ -12,8 +12,7 @@ use std::fs::File;
 use std::io::{self, Read};
 
 use kernel::base::hasher::Hasher;
-use kernel::base::id::ClusterId;
-use kernel::machine::features::FeatureLevel;
+use kernel::{ClusterId, FeatureLevel};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase as _, TableHandle as _};
 
@@ -37,7 +36,6 @@ const MAGIC: &[u8] = b"pingward snapshot\n";
 /// The format of a state at feature level 0, which release 0.1.0 reads too. Each feature level has a format of its own,
 /// because a release that does not know the level would apply the next commands differently.
 const WITHOUT_LEVELS: u16 = 1;
-/// The newest format.
 const FORMAT: u16 = WITHOUT_LEVELS + FeatureLevel::NEWEST.0 as u16;
 /// Maximum size of a head, in bytes.
 const HEAD_MAX: usize = 64 << 10;
@@ -125,9 +123,6 @@ pub(crate) struct SnapshotView {
 impl Store {
     /// A snapshot of a new checkpoint, and the position of the last applied log entry in it. The snapshot is packed
     /// only when it is first read.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn snapshot(&self, location: &SpoolLocation) -> Result<(LastApplied, Spool), StoreError> {
         self.checkpoint()?;
         let reader = self.database.begin_read().map_err(disk_error)?;
@@ -138,9 +133,6 @@ impl Store {
 
     /// Checks that a snapshot is complete, belongs to `cluster`, and has `last` as its last applied log entry. Reads
     /// the whole snapshot.
-    ///
-    /// # Errors
-    /// [`StoreError::NotASnapshot`].
     pub fn check_snapshot(
         &self,
         spool: &Spool,
@@ -169,9 +161,6 @@ impl Store {
     /// Restores a backup into this store, which must be empty. The store then has the state of the backup's cluster,
     /// and no log. The caller must then commit an entry that starts a new incarnation of the cluster, with
     /// [`Store::commit`].
-    ///
-    /// # Errors
-    /// As [`Store::install`].
     pub fn restore_backup(&self, backup: &Backup) -> Result<LastApplied, StoreError> {
         if self.last_applied()? != LastApplied::default() || !self.cluster()?.id.is_empty() {
             return Err(not_a_snapshot("this store is not empty"));
@@ -219,10 +208,7 @@ impl Store {
     }
 
     /// A digest of the state's rows: equal on two replicas that have applied the same entries.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
-    pub fn state_digest(&self) -> Result<kernel::base::id::Digest, StoreError> {
+    pub fn state_digest(&self) -> Result<kernel::Digest, StoreError> {
         let reader = self.reader()?;
         let mut digest = Hasher::default();
         for table in [META, HOT, SLOTS, MEMORY] {
@@ -275,31 +261,26 @@ impl Backup {
     }
 
     /// The cluster whose state the backup contains.
-    #[must_use]
     pub const fn cluster(&self) -> &ClusterId {
         &self.head.cluster
     }
 
     /// The release that created it.
-    #[must_use]
     pub fn release(&self) -> &str {
         &self.head.release
     }
 
     /// Position of the last log entry that was applied to the state in the backup.
-    #[must_use]
     pub const fn applied(&self) -> Option<LogPosition> {
         self.head.last_applied.applied
     }
 
     /// Its size in bytes.
-    #[must_use]
     pub fn len(&self) -> u64 {
         self.spool.len()
     }
 
     /// Always `false`, because every backup has a head.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.spool.is_empty()
     }

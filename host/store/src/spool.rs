@@ -8,7 +8,9 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::snapshot::SnapshotView;
 
@@ -39,21 +41,16 @@ enum Bytes {
 
 impl SpoolLocation {
     /// Stores spools in a folder. Their files have no name, so nothing is left behind after a crash.
-    #[must_use]
     pub fn folder(folder: impl Into<PathBuf>) -> Self {
         Self(Some(folder.into()))
     }
 
     /// Stores spools in memory.
-    #[must_use]
     pub const fn memory() -> Self {
         Self(None)
     }
 
     /// An empty spool.
-    ///
-    /// # Errors
-    /// The system's error.
     pub fn create(&self) -> io::Result<Spool> {
         Ok(Spool(Arc::new(Mutex::new(Inner { bytes: self.create_bytes()?, len: 0 }))))
     }
@@ -74,7 +71,7 @@ impl SpoolLocation {
 /// Creates a file without a name. Concurrent calls wait for each other, because all use the same temporary name.
 fn create_unnamed_file(path: PathBuf) -> io::Result<File> {
     static CREATION_LOCK: Mutex<()> = Mutex::new(());
-    let _guard = CREATION_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+    let _guard = CREATION_LOCK.lock();
     match std::fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -85,10 +82,6 @@ fn create_unnamed_file(path: PathBuf) -> io::Result<File> {
 }
 
 impl Spool {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A spool with the bytes of a file.
     pub(crate) fn of_file(file: File) -> io::Result<Self> {
         let len = file.metadata()?.len();
@@ -96,32 +89,24 @@ impl Spool {
     }
 
     /// Number of bytes written so far; 0 for a snapshot of this replica's store that was not read yet.
-    #[must_use]
     pub fn len(&self) -> u64 {
-        self.inner().len
+        self.0.lock().len
     }
 
     /// Whether nothing was written yet.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Appends bytes, and blocks until they are written.
-    ///
-    /// # Errors
-    /// The system's error; drop the spool then.
     pub fn append(&self, piece: &[u8]) -> io::Result<()> {
-        self.inner().append(piece)
+        self.0.lock().append(piece)
     }
 
     /// Reads at most `max` bytes from an offset on, and blocks until they are read. The result is empty at the end. The
     /// first read of a store's snapshot packs it, which takes seconds for a large one.
-    ///
-    /// # Errors
-    /// The system's error; drop the spool then.
     pub fn read(&self, offset: u64, max: usize) -> io::Result<Vec<u8>> {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         if let Bytes::View(view, location) = &inner.bytes {
             // The view is replaced only after it is packed, so that no later read returns a part of the snapshot.
             let mut packed = Inner { bytes: location.create_bytes()?, len: 0 };

@@ -5,7 +5,7 @@
 //!
 //! Subtotals only divide a day, so above the size limit all of them are deleted before any day.
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -18,9 +18,6 @@ pub struct TableUsage {
 
 impl Store {
     /// The size of each table by its name, such as `20 entries`. Reads the whole file.
-    ///
-    /// # Errors
-    /// [`StoreError::MustReopen`].
     pub fn table_usage(&self) -> Result<BTreeMap<String, TableUsage>, StoreError> {
         let (reader, mut tables) = (self.reader()?, BTreeMap::new());
         for table in reader.list_tables().map_err(disk_error)? {

@@ -12,7 +12,7 @@ mod health;
 mod history;
 mod tracker;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::Alert;
@@ -20,9 +20,10 @@ use clock::TimeHealth;
 use forgeries::SuperForgeries;
 pub use health::Health;
 use history::HistoryWatch;
-use kernel::base::id::{NodeId, RoundId};
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
+use kernel::{NodeId, RoundId};
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use store::Store;
 use tokio_util::sync::CancellationToken;
@@ -76,7 +77,6 @@ struct AlertState {
 
 impl Alerts {
     /// Starts without alerts.
-    #[must_use]
     pub fn new(sources: AlertSources) -> Self {
         let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged } = sources;
         let state = AlertState {
@@ -97,13 +97,11 @@ impl Alerts {
     }
 
     /// The open alerts, ordered by kind.
-    #[must_use]
     pub fn firing(&self) -> Vec<Alert> {
         self.lock().firing.alerts()
     }
 
     /// The cluster's current condition, as this super knows it.
-    #[must_use]
     pub fn health(&self) -> Health {
         // A super that waits to be added to a group knows no members.
         let members = self.group.members().unwrap_or_default();
@@ -157,8 +155,8 @@ impl Alerts {
         state.settled.1.elapsed()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, AlertState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, AlertState> {
+        self.state.lock()
     }
 
     /// Checks the cluster each second until `stop`, and logs each alert when it begins and when it ends.

@@ -12,20 +12,20 @@ pub mod metrics;
 pub mod trial;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use config::Config;
-use kernel::base::id::{Digest, NodeId, Seat};
 use kernel::checks::CheckMode;
 use kernel::checks::filter::Filter;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckResult;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckWalk};
-use kernel::machine::state::State;
 use kernel::policies::decide::Policy;
 use kernel::round::OpenRound;
+use kernel::{Digest, NodeId, Seat, State};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use wire::message::{CheckLine, OwnChecks};
 
@@ -66,7 +66,6 @@ pub struct CheckerParts {
 
 impl Checker {
     /// Starts with the default filter.
-    #[must_use]
     pub fn new(parts: CheckerParts) -> Self {
         let inner = Inner {
             parts,
@@ -84,17 +83,16 @@ impl Checker {
         let mut filter = config.check_filter.clone();
         // Behind a router, the public address of this machine is on none of its interfaces.
         filter.own.extend(config.advertise.as_ref().and_then(|address| address.host.parse::<IpAddr>().ok()));
-        std::mem::replace(&mut *lock(&self.inner.filter), filter.clone()) != filter
+        std::mem::replace(&mut *self.inner.filter.lock(), filter.clone()) != filter
     }
 
     /// The checks of the last settled round; `None` while checks are off, and from a start until the next settlement.
-    #[must_use]
     pub fn latest(&self) -> Option<Arc<CheckedRound>> {
-        lock(&self.inner.latest).clone()
+        self.inner.latest.lock().clone()
     }
 
     pub fn set_latest(&self, checked: Option<Arc<CheckedRound>>) {
-        *lock(&self.inner.latest) = checked;
+        *self.inner.latest.lock() = checked;
     }
 
     /// Is notified whenever the checks of a round have all their results.
@@ -134,17 +132,17 @@ impl Checker {
     /// Simulates a defect of a component that its admission did not find.
     #[cfg(feature = "testing")]
     pub fn set_stand_in(&self, policy: Digest, stand_in: Arc<dyn Policy>) {
-        *lock(&self.inner.stand_in) = Some((policy, stand_in));
+        *self.inner.stand_in.lock() = Some((policy, stand_in));
     }
 
     fn filter(&self) -> Filter {
-        lock(&self.inner.filter).clone()
+        self.inner.filter.lock().clone()
     }
 
     /// The compiled component with the cluster's limits; `None` if it cannot run here.
     fn component(&self, state: &State, policy: &Digest) -> Option<Arc<dyn Policy>> {
         #[cfg(feature = "testing")]
-        if let Some((_, stand_in)) = lock(&self.inner.stand_in).clone().filter(|(replaced, _)| replaced == policy) {
+        if let Some((_, stand_in)) = self.inner.stand_in.lock().clone().filter(|(replaced, _)| replaced == policy) {
             return Some(stand_in);
         }
         let policies = &self.inner.parts.policies;
@@ -182,10 +180,6 @@ fn super_name(state: &State, seat: Seat) -> String {
 
 fn elapsed_us(zero: Instant) -> u64 {
     u64::try_from(zero.elapsed().as_micros()).unwrap_or(u64::MAX)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::RwLock;
 
 /// The followers with a stream to this super, by key. Clones share the list.
 #[derive(Clone, Debug, Default)]
@@ -31,29 +32,26 @@ pub struct ConnectionInfo {
 
 impl ConnectedFollowers {
     /// One follower's stream; `None` when it is not connected here.
-    #[must_use]
     pub fn get(&self, node: &NodeId) -> Option<ConnectionInfo> {
         self.read(|all| all.get(node).cloned())
     }
 
     /// Whether a follower is connected here.
-    #[must_use]
     pub fn is_connected(&self, node: &NodeId) -> bool {
         self.read(|all| all.contains_key(node))
     }
 
     /// The number of connected followers.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.read(BTreeMap::len)
     }
 
     /// Reads all streams under one lock.
     pub fn read<T>(&self, reader: impl FnOnce(&BTreeMap<NodeId, ConnectionInfo>) -> T) -> T {
-        reader(&self.by_node.read().unwrap_or_else(PoisonError::into_inner))
+        reader(&self.by_node.read())
     }
 
     pub fn write<T>(&self, change: impl FnOnce(&mut BTreeMap<NodeId, ConnectionInfo>) -> T) -> T {
-        change(&mut self.by_node.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.by_node.write())
     }
 }

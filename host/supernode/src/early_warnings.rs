@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::name_of;
-use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::warning::Warning;
 use kernel::policies::decide::LimitSettings;
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
+use kernel::{NodeId, RoundId, State};
 use rest::bus::Events;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -37,13 +36,11 @@ pub type LatestWarnings = watch::Receiver<Arc<EarlyWarnings>>;
 
 impl EarlyWarnings {
     /// The warnings after a round.
-    #[must_use]
     pub const fn new(round: RoundId, outlooks: BTreeMap<NodeId, Outlook>) -> Self {
         Self { round, outlooks }
     }
 
     /// All warnings for a member in one; `None` if there are none.
-    #[must_use]
     pub fn of(&self, state: &State, node: &NodeId) -> Option<Warning> {
         // The state may be a round ahead, in which the member has answered.
         let is_missing = state.members.get(node).is_some_and(|member| state.is_missing(member));
@@ -74,7 +71,6 @@ fn look_ahead(
 }
 
 /// What happens to one member if it stays away from now on. Blocks the thread for about `time_ms`.
-#[must_use]
 pub fn outlook_of(group: &Group, policies: &PolicyManager, time_ms: u64, node: &NodeId) -> Option<Outlook> {
     look_ahead(group, policies, time_ms, |_, other, _| other == node).outlooks.remove(node)
 }

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 pub use connector::SuperConnector;
-use kernel::machine::command::CreateCluster;
-use kernel::machine::outcome::ClusterEvent;
+use kernel::{ClusterEvent, CreateCluster};
 use net::disk_space;
 use net::files::{LOG_FILE, STATE_FILE};
 use net::tasks::Tasks;
@@ -44,7 +43,6 @@ pub struct Disks {
 
 impl Disks {
     /// Storage in a data folder.
-    #[must_use]
     pub fn folder(folder: &Path) -> Self {
         Self {
             state: Disk::file(folder.join(STATE_FILE)),
@@ -55,7 +53,6 @@ impl Disks {
     }
 
     /// Storage in memory. The data is lost when the last clone is dropped.
-    #[must_use]
     pub fn memory() -> Self {
         Self { state: Disk::memory(), log: Disk::memory(), spool_location: SpoolLocation::memory(), folder: None }
     }

@@ -13,7 +13,7 @@ use http::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::grpc::{Connection, NodeServices, Peer, accept_nodes};
 use net::listen::Gate;
 use net::listen::http::http2_bounded;

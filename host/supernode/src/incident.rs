@@ -2,9 +2,7 @@
 
 use std::cmp::Reverse;
 
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
-use kernel::machine::outcome::{Move, MoveCause};
+use kernel::{Move, MoveCause, NodeId, Standing};
 use store::{Store, StoreError};
 use wire::message::Incident;
 

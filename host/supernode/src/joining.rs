@@ -2,18 +2,17 @@
 //! services on request, reports their last incidents, and admits supers and validators.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use api::problem::Problem;
 use config::{Config, PeerAddress, parse_address};
-use kernel::base::id::{Digest, NodeId};
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
-use kernel::machine::outcome::Rejection;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Rejection};
 use net::dial::host_port;
 use net::grpc::Peer;
 use net::joining::client::CONNECT_TIMEOUT;
+use parking_lot::Mutex;
 use raft::{Connector as _, Lane};
 use store::{Replica, Store};
 use tokio::sync::Semaphore;
@@ -51,11 +50,11 @@ impl ListedNodes {
         let supers = config.supers.iter().map(|address| (TrustedRole::Super, address.clone()));
         let validators = config.validators.iter().map(|address| (TrustedRole::Validator, address.clone()));
         let listed = supers.chain(validators).filter(|_| config.auto_join).collect();
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(listed);
+        *self.0.lock() = Some(listed);
     }
 
     fn contains(&self, applicant: &Applicant) -> Option<bool> {
-        Some(self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.iter().any(|(role, listed)| {
+        Some(self.0.lock().as_ref()?.iter().any(|(role, listed)| {
             let has_key = listed.key.is_none_or(|key| key == applicant.node);
             *role == applicant.role && has_key && host_port(listed) == applicant.address
         }))
@@ -75,7 +74,6 @@ pub struct SetupService {
 }
 
 /// Creates the service.
-#[must_use]
 pub fn server(part: &SuperPart, connector: SuperConnector, trials: Trials) -> SetupServer {
     SetupServer::new(SetupService {
         group: part.group.clone(),

@@ -11,16 +11,6 @@
 //! - The REST API, in the crate `routes`, reads all of these through [`SuperPart`].
 //!
 //! The kernel makes all decisions. This crate does the I/O around it.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod alerts;

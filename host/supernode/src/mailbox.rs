@@ -9,7 +9,7 @@ mod outbox;
 use std::net::IpAddr;
 use std::time::Instant;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::round::{OpenRound, SignedPartialReport};
 use tokio::sync::oneshot;
 use wire::message::{FromFollower, Hello, RefusalMessage, Welcome};
@@ -29,18 +29,13 @@ pub enum FollowerEvent {
     /// A message arrived on a stream that the super has accepted with a welcome.
     Message {
         stream: StreamId,
-        /// The follower's key.
         node: NodeId,
         /// When the bytes were read from the socket.
         at: Instant,
         message: FromFollower,
     },
     /// The stream has ended.
-    Detached {
-        stream: StreamId,
-        /// The follower's key.
-        node: NodeId,
-    },
+    Detached { stream: StreamId, node: NodeId },
 }
 
 /// A message from another super about rounds.
@@ -50,7 +45,6 @@ pub enum RoundMessage {
     Open {
         /// The super that sent it.
         from: NodeId,
-        /// The round.
         open: OpenRound,
     },
     /// A super sent its partial report.

@@ -3,11 +3,9 @@
 pub mod forecast;
 
 use api::view::cause_names;
-use kernel::base::id::Digest;
-use kernel::base::standing::Standing;
 use kernel::history_reach::Reach;
-use kernel::machine::state::State;
 use kernel::policies::decide::{FaultKind, Slot};
+use kernel::{Digest, Standing, State};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -113,7 +111,6 @@ impl Default for SuperMetrics {
 
 impl SuperMetrics {
     /// Creates all metrics, at zero.
-    #[must_use]
     pub fn new() -> Self {
         let metrics = Self {
             pings: Counter::default(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::announce::AnnouncedNodes;
 use net::keys::NodeKey;
 use store::Store;

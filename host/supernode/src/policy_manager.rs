@@ -10,14 +10,13 @@ mod config_file;
 mod staging;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Instant;
 
 use api::problem::{Code, Problem};
-use kernel::base::id::{Digest, NodeId, Seat};
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation, Ready};
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat};
+use parking_lot::RwLock;
 use policy::{Engine, Findings, PreparedPolicy};
 
 use crate::group::{Group, GroupError};
@@ -41,9 +40,9 @@ struct Inner {
     /// Allows one change at a time: two reloads would mix their uploads and activations.
     change_lock: tokio::sync::Mutex<()>,
     /// The content of the config file when this process last read it; `None` = not read yet.
-    last_file: std::sync::Mutex<Option<config_file::FileContent>>,
+    last_file: parking_lot::Mutex<Option<config_file::FileContent>>,
     /// The policies of the config file that wait for approvals.
-    waiting: std::sync::Mutex<BTreeMap<Slot, approvals::Waiting>>,
+    waiting: parking_lot::Mutex<BTreeMap<Slot, approvals::Waiting>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
     deadline_ms: std::sync::OnceLock<u64>,
@@ -92,7 +91,6 @@ impl From<PolicyError> for Problem {
 
 impl PolicyManager {
     /// Starts without compiled policies.
-    #[must_use]
     pub fn new(group: Group, node: NodeId, engine: Engine) -> Self {
         let inner = Inner {
             group,
@@ -100,8 +98,8 @@ impl PolicyManager {
             engine,
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
-            last_file: std::sync::Mutex::default(),
-            waiting: std::sync::Mutex::default(),
+            last_file: parking_lot::Mutex::default(),
+            waiting: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: std::sync::OnceLock::new(),
         };
@@ -109,7 +107,6 @@ impl PolicyManager {
     }
 
     /// The limits with which policies run on this super: those of the cluster, unless a test sets the time limit.
-    #[must_use]
     pub fn limits(&self, cluster: LimitSettings) -> LimitSettings {
         #[cfg(any(test, feature = "testing"))]
         if let Some(&deadline_ms) = self.inner.deadline_ms.get() {
@@ -125,7 +122,6 @@ impl PolicyManager {
     }
 
     /// The compiled policy, if it can run on this super now.
-    #[must_use]
     pub fn prepared(&self, policy: &Digest) -> Option<PreparedPolicy> {
         self.read_prepared(|all| match all.get(policy) {
             Some(Preparation::Ready(prepared)) => Some(prepared.clone()),
@@ -134,11 +130,11 @@ impl PolicyManager {
     }
 
     fn read_prepared<T>(&self, f: impl FnOnce(&BTreeMap<Digest, Preparation>) -> T) -> T {
-        f(&self.inner.prepared.read().unwrap_or_else(PoisonError::into_inner))
+        f(&self.inner.prepared.read())
     }
 
     fn update_prepared<T>(&self, f: impl FnOnce(&mut BTreeMap<Digest, Preparation>) -> T) -> T {
-        f(&mut self.inner.prepared.write().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.inner.prepared.write())
     }
 
     /// Reports to the group that a policy can run on this super, unless the state already contains this
@@ -155,7 +151,6 @@ impl PolicyManager {
     }
 
     /// This super's seat in its group; `None` if it has none.
-    #[must_use]
     pub fn seat(&self) -> Option<Seat> {
         let node = self.inner.node;
         self.inner.group.read(|state| state.meta.seats.iter().find(|row| row.holder.node == node).map(|row| row.seat))

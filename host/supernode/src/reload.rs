@@ -25,9 +25,6 @@ impl Replica for SuperPart {
 
 impl SuperPart {
     /// Applies changed policies and settings of a config, and retries policies that could not be prepared.
-    ///
-    /// # Errors
-    /// [`PolicyError`]; the active policies stay.
     pub async fn apply_config(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         self.policies.retry_failed().await?;
         self.policies.apply_file(config).await

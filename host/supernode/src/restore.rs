@@ -10,9 +10,7 @@ use std::path::{Path, PathBuf};
 
 use api::problem::{Problem, ProblemView};
 use config::{Config, Role, Storage};
-use kernel::base::id::{ClusterId, Genesis, LogIndex, NodeId, RoundId};
-use kernel::machine::command::{Command, Entry, Restore, Super};
-use kernel::machine::features::FeatureLevel;
+use kernel::{ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Restore, RoundId, Super};
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::{KeyError, NodeKey};
 use net::{files, keys};
@@ -87,7 +85,6 @@ pub enum RestoreError {
     Read {
         /// The backup.
         file: PathBuf,
-        /// The store's error.
         source: StoreError,
     },
     /// Writing the new cluster failed.
@@ -95,7 +92,6 @@ pub enum RestoreError {
     Write {
         /// The incomplete file.
         draft: PathBuf,
-        /// The store's error.
         source: StoreError,
     },
     /// The restored state rejects the command that starts its new incarnation.
@@ -118,7 +114,6 @@ pub enum RestoreError {
 
 impl RestoreError {
     /// The file to which the error refers.
-    #[must_use]
     pub fn file(&self) -> Option<&Path> {
         match self {
             Self::Unreadable { file, .. }
@@ -135,7 +130,6 @@ impl RestoreError {
     }
 
     /// How to fix the problem.
-    #[must_use]
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             Self::Unreadable { .. } => "check the path and its permissions".into(),
@@ -168,9 +162,6 @@ pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
 }
 
 /// Creates a cluster from a backup, for the super of this config.
-///
-/// # Errors
-/// [`RestoreError`] with the reason.
 pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, RestoreError> {
     if config.role != Role::Super {
         return Err(RestoreError::Role { config: config.file.clone() });

@@ -10,17 +10,16 @@
 //! A dry run is a shadow of past rounds, for a component that is not staged.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::ShadowStatus;
-use kernel::base::id::{Digest, LogIndex, RoundId};
-use kernel::machine::command::{Command, Settle};
-use kernel::machine::state::State;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{LimitSettings, Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
 use kernel::replay::shadow::{RoundDifference, Shadow};
+use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};
+use parking_lot::Mutex;
 use policy::PreparedPolicy;
 use rest::bus::Events;
 use store::{Store, StoreError};
@@ -49,13 +48,12 @@ pub struct Shadows {
 
 impl Shadows {
     /// The shadow of a slot; `None` if there is none here.
-    #[must_use]
     pub fn status(&self, slot: Slot) -> Option<ShadowStatus> {
         self.lock().get(&slot).cloned()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<Slot, ShadowStatus>> {
-        self.statuses.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<Slot, ShadowStatus>> {
+        self.statuses.lock()
     }
 }
 
@@ -234,7 +232,6 @@ fn decide(inputs: DecisionInputs, find: &dyn Fn(Digest) -> Option<PreparedPolicy
 }
 
 /// The row that the state would contain if the policy were staged after the round `settled`.
-#[must_use]
 pub fn unstaged_row(slot: Slot, admitted: &policy::Admitted, config: &str, settled: RoundId) -> PolicyRow {
     PolicyRow {
         slot,

@@ -6,9 +6,10 @@
 //! 3. Any super rebuilds the tree of a sealed statement from history, and returns proofs from it (the crate `routes`).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use wire::statements::AuditReport;
 
 pub mod service;
@@ -19,12 +20,11 @@ pub struct AuditReports(Arc<Mutex<BTreeMap<NodeId, AuditReport>>>);
 
 impl AuditReports {
     /// The last report of a validator.
-    #[must_use]
     pub fn get(&self, validator: &NodeId) -> Option<AuditReport> {
         self.lock().get(validator).cloned()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, AuditReport>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -3,19 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{LogIndex, NodeId};
-use kernel::base::standing::Standing;
-use kernel::machine::command::{Command, Entry, Operation, Settle};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{Outcome, Reply};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::members::owner::OwnerAction;
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, presence};
 use kernel::replay::outlook::Projection;
 use kernel::round::{Presence, guard};
 use kernel::signed::Proof;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
+use kernel::{
+    Command, Entry, FeatureLevel, LogIndex, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State,
+};
 use net::keys::NodeKey;
 use serde_json::json;
 

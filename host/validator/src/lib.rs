@@ -6,16 +6,6 @@
 //! balances from the leader's history, and signs their root.
 //!
 //! The crate `records` stores the sealed records, as it does on a follower.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod metrics;

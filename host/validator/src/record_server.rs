@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::same_cluster;
-use kernel::base::id::{ClusterId, LogIndex, NodeId};
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{ClusterId, LogIndex, NodeId};
 use net::grpc::Peer;
 use store::Records;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -48,7 +48,6 @@ pub struct RecordServer {
 }
 
 /// Creates the service, with a maximum number of `streams`.
-#[must_use]
 pub fn server(
     cluster: ClusterId,
     signer: Signer,
@@ -111,7 +110,7 @@ impl RecordServer {
         }
     }
 
-    async fn find(&self, digest: kernel::base::id::Digest) -> Result<Option<RecordWithProof>, Status> {
+    async fn find(&self, digest: kernel::Digest) -> Result<Option<RecordWithProof>, Status> {
         let store = Arc::clone(&self.store);
         let found = tokio::task::spawn_blocking(move || store.by_digest(&digest)).await;
         match found {

@@ -10,17 +10,18 @@ mod judge;
 mod persist;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
 use kernel::records::witness::Witness;
+use kernel::{ClusterId, Digest, LogIndex, NodeId, Signature};
 use net::keys::NodeKey;
+use parking_lot::{Mutex, MutexGuard};
 use persist::{PendingWrite, write_all};
 use policy::{Engine, PreparedPolicy, prepare};
 use records::feed::SealedFeed;
@@ -177,7 +178,7 @@ impl Signer {
     }
 
     fn lock(&self) -> MutexGuard<'_, SignerState> {
-        self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.state.lock()
     }
 
     fn notify_changed(&self) {
@@ -185,31 +186,26 @@ impl Signer {
     }
 
     /// Announces the sealed batches when they are stored.
-    #[must_use]
     pub fn feed(&self) -> &SealedFeed {
         &self.inner.feed
     }
 
     /// The validator set that a leader sent last.
-    #[must_use]
     pub fn validators(&self) -> Validators {
         self.lock().validators.clone()
     }
 
     /// Evidence that members of the set signed two roots for one batch.
-    #[must_use]
     pub fn equivocations(&self) -> Vec<Evidence> {
         self.lock().equivocations.values().cloned().collect()
     }
 
     /// The signatures that this validator has counted.
-    #[must_use]
     pub fn metrics(&self) -> &SignerMetrics {
         &self.inner.metrics
     }
 
     /// Figures about the work of this validator, for its metrics.
-    #[must_use]
     pub fn figures(&self) -> SignerFigures {
         let failed = |policies: &BTreeMap<Digest, Preparation>| {
             policies.values().filter(|preparation| matches!(preparation, Preparation::Failed(_))).count()
@@ -249,9 +245,6 @@ impl Signer {
     }
 
     /// Compiles a signing policy.
-    ///
-    /// # Errors
-    /// [`PrepareError`].
     pub async fn prepare(&self, digest: Digest, component: Vec<u8>, config: String) -> Result<(), PrepareError> {
         if let Some(Preparation::Ready(_)) = self.inner.policies.borrow().get(&digest) {
             return Ok(());

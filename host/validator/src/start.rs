@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use config::{PeerAddress, Storage};
-use kernel::base::id::{ClusterId, RoundId};
 use kernel::supers::permits::TrustedRole;
+use kernel::{ClusterId, RoundId};
 use net::cluster_time::system_time_ms;
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};

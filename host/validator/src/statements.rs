@@ -5,18 +5,19 @@
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use compiler::replay::ReplayPolicies;
 use config::PeerAddress;
 use kernel::base::envelope::STATEMENT_TYPE;
-use kernel::base::id::{ClusterId, Digest, NodeId, RoundId};
 use kernel::replay::audit::{Checkpoint, Cosigner, Stop};
+use kernel::{ClusterId, Digest, NodeId, RoundId};
 use net::dial::Dialer;
 use net::files;
 use net::keys::NodeKey;
 use net::retry::RetryDelay;
+use parking_lot::Mutex;
 use policy::Engine;
 use store::{StoreError, pack_checkpoint, unpack_checkpoint, unpack_command, unpack_state};
 use tokio::sync::watch;
@@ -176,7 +177,7 @@ impl Session {
         step: impl FnOnce(&mut Work) -> Result<T, Interruption> + Send + 'static,
     ) -> Result<T, Interruption> {
         let (work, span) = (Arc::clone(&self.work), tracing::Span::current());
-        let run = move || span.in_scope(|| step(&mut work.lock().unwrap_or_else(PoisonError::into_inner)));
+        let run = move || span.in_scope(|| step(&mut work.lock()));
         tokio::task::spawn_blocking(run).await.unwrap_or_else(|error| Err(Interruption::Local(error.to_string())))
     }
 }

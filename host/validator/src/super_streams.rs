@@ -2,16 +2,17 @@
 //! it has gathered as the collector. It has a stream to every super, so that a new leader can reach it at once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, NodeId, Signature};
+use kernel::{ClusterId, NodeId, Signature};
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
 use net::directory_cache::Supers;
 use net::retry::RetryDelay;
+use parking_lot::Mutex;
 use store::{Records, StoreError};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -67,26 +68,25 @@ pub struct ValidatorConnections {
 
 impl ValidatorConnections {
     /// Creates the pool. Connections are opened at their first use.
-    #[must_use]
     pub fn new(dialer: Dialer) -> Self {
         Self { dialer, channels: Arc::default() }
     }
 
     async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, SignatureError> {
-        let known = self.channels.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
+        let known = self.channels.lock().get(&node).cloned();
         if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
             return Ok(channel);
         }
         let to = config::parse_address(address)
             .map_err(|source| SignatureError::Address { address: address.to_owned(), source })?;
         let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         channels.insert(node, (address.to_owned(), channel.clone()));
         Ok(channel)
     }
 
     fn forget(&self, node: &NodeId) {
-        self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(node);
+        self.channels.lock().remove(node);
     }
 
     async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Signature, SignatureError> {
@@ -166,7 +166,7 @@ struct StreamLocks(Arc<Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>>);
 
 impl StreamLocks {
     fn of(&self, key: NodeId) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.0.lock();
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         Arc::clone(locks.entry(key).or_default())
     }

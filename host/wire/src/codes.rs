@@ -12,7 +12,6 @@ macro_rules! codes {
 
         impl $codes {
             /// The name in messages.
-            #[must_use]
             pub fn name(&self) -> &str {
                 match self {
                     $(Self::$variant => $name,)*

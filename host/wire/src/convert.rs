@@ -4,16 +4,13 @@
 //! never truncated or guessed. Texts have no control or formatting characters, which could forge lines in a log or on a
 //! screen.
 
-use kernel::base::id::{ClusterId, Genesis, NodeId, ProtocolVersion, RoundId, Term};
 use kernel::base::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
-use kernel::base::standing::Standing;
-use kernel::base::units::Points;
-use kernel::machine::outcome::MemberStatus;
 use kernel::members::admission::AdmissionError;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::warning::{Warning, WarningCause};
 use kernel::members::{HelloRejection, is_printable};
 use kernel::round::Presence;
+use kernel::{ClusterId, Genesis, MemberStatus, NodeId, Points, ProtocolVersion, RoundId, Standing, Term};
 
 use crate::message::{
     FollowerStatus, FromFollower, Hello, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS, SuperAddress, ToFollower,
@@ -41,7 +38,6 @@ const SECRET_BYTES: usize = 64;
 const TEXT_BYTES: usize = 2 * REASON_BYTES;
 
 /// Reads a follower's message. An invalid message becomes [`FromFollower::Malformed`].
-#[must_use]
 pub fn read_follower_message(message: pb::FromFollower) -> FromFollower {
     try_read_follower_message(message).unwrap_or_else(FromFollower::Malformed)
 }
@@ -100,7 +96,6 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
 }
 
 /// Writes a follower's message. `None` for [`FromFollower::Malformed`], which is never sent.
-#[must_use]
 pub fn write_follower_message(message: FromFollower) -> Option<pb::FromFollower> {
     let what = match message {
         FromFollower::Hello(hello) => FollowerWhat::Hello(write_hello(hello)),
@@ -159,7 +154,6 @@ pub fn read_super_message(message: pb::ToFollower, me: NodeId) -> Result<ToFollo
     })
 }
 
-#[must_use]
 pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
     let what = match message {
         ToFollower::Welcome(welcome) => SuperWhat::Welcome(pb::Welcome {
@@ -263,9 +257,6 @@ fn read_refusal(refusal: pb::Refusal) -> Result<HelloRejection, Malformed> {
 }
 
 /// Reads why a key may not be a member; `None` if the refusal has another reason.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_admission(why: &pb::refusal::Malformed) -> Result<Option<AdmissionError>, Malformed> {
     Ok(Some(match why.admission() {
         Admission::Unspecified => return Ok(None),
@@ -278,7 +269,6 @@ pub fn read_admission(why: &pb::refusal::Malformed) -> Result<Option<AdmissionEr
 }
 
 /// Writes why a key may not be a member, so that an earlier release shows the text.
-#[must_use]
 pub fn write_admission(error: AdmissionError) -> pb::refusal::Malformed {
     let (admission, replaced_by) = match error {
         AdmissionError::NotInvited => (Admission::NotInvited, Vec::new()),

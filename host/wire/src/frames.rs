@@ -46,9 +46,6 @@ pub fn put(frame: &impl Frame, bytes: &mut Vec<u8>) -> Result<(), TooLong> {
 }
 
 /// Removes the first frame from the received bytes; `None` while it is incomplete.
-///
-/// # Errors
-/// [`TooLong`], as soon as the length has arrived.
 pub fn take<F: Frame>(bytes: &mut Vec<u8>) -> Result<Option<F>, TooLong> {
     let Some((prefix, rest)) = bytes.split_first_chunk() else { return Ok(None) };
     let length = usize::from(u16::from_be_bytes(*prefix));

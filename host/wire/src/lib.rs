@@ -7,16 +7,6 @@
 //!
 //! Invariant: for any received bytes, a conversion returns a value within its limits, or reports the message as
 //! malformed.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing,
-        reason = "a test that fails may panic"
-    )
-)]
 #![forbid(unsafe_code)]
 
 pub mod message;

@@ -3,16 +3,14 @@
 
 use std::fmt;
 
-use kernel::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Term};
-use kernel::base::standing::Standing;
 use kernel::checks::service::Service;
-use kernel::machine::command::{Ip, Join};
 pub use kernel::members::reception::RefusalMessage;
 pub use kernel::members::status::{CheckLine, FollowerStatus, OwnChecks};
 pub use kernel::members::welcome::{
     Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress, Welcome,
 };
 pub use kernel::round::walk::Pong;
+use kernel::{Digest, Ip, Join, NodeId, ProtocolVersion, RoundId, Standing, Term};
 
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

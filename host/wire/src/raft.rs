@@ -1,7 +1,7 @@
 //! The limits of the messages between the supers of a group, and an operator's request to change that group. The crate
 //! `raft` converts these messages itself, because most of them carry types of openraft.
 
-use kernel::base::id::{Digest, NodeId};
+use kernel::{Digest, NodeId};
 
 use crate::codes::codes;
 

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{Digest, LogIndex, NodeId, Signature};
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
 use kernel::policies::decide::LimitSettings;
 use kernel::records::certificate::{Attestation, Proof};
@@ -14,6 +13,7 @@ use kernel::records::record::{Forward, Record};
 use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use kernel::records::validators::{Evidence, Validators};
+use kernel::{Digest, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
 
 use crate::message::Malformed;
@@ -60,7 +60,6 @@ pub struct UnsealedBatch {
 
 impl UnsealedBatch {
     /// Creates the message. Cuts a reason that is too long to be sent.
-    #[must_use]
     pub fn new(batch: u64, attempt: u32, mut reason: String) -> Self {
         reason.truncate(reason.floor_char_boundary(TEXT_BYTES));
         Self { batch, attempt, reason }
@@ -125,9 +124,6 @@ pub struct NodeInfo {
 pub const INFO_BYTES: usize = 64;
 
 /// Reads what a node says about itself.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_node_info(from: pb::NodeInfo) -> Result<NodeInfo, Malformed> {
     let pb::NodeInfo { role, name, software, version, rest } = from;
     let [role, name, software, version, rest] = [role, name, software, version, rest].map(|text| {
@@ -137,7 +133,6 @@ pub fn read_node_info(from: pb::NodeInfo) -> Result<NodeInfo, Malformed> {
 }
 
 /// Writes what a node says about itself.
-#[must_use]
 pub fn write_node_info(from: &NodeInfo) -> pb::NodeInfo {
     let NodeInfo { role, name, software, version, rest } = from.clone();
     pb::NodeInfo { role, name, software, version, rest }
@@ -259,7 +254,6 @@ fn read_rejection(code: String, detail: String) -> Result<RecordRejection, Malfo
     Ok(RecordRejection { code: check_name(code)?.into(), detail: check_error(detail)? })
 }
 
-#[must_use]
 pub fn write_forwarded_records(from: &ForwardedRecords) -> pb::ForwardRecords {
     pb::ForwardRecords {
         call: from.call,
@@ -269,9 +263,6 @@ pub fn write_forwarded_records(from: &ForwardedRecords) -> pb::ForwardRecords {
 }
 
 /// Reads forwarded records. `sender` is the key of the sender, from TLS.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_forwarded_records(from: &pb::ForwardRecords, sender: NodeId) -> Result<ForwardedRecords, Malformed> {
     let forward: Forward = decode(&from.forward, "a forward that cannot be read")?;
     if forward.ingress != sender {
@@ -287,7 +278,6 @@ pub fn read_forwarded_records(from: &pb::ForwardRecords, sender: NodeId) -> Resu
     Ok(ForwardedRecords { call: from.call, forward, records: records.collect::<Result<_, _>>()? })
 }
 
-#[must_use]
 pub fn write_forwarded_records_answer(from: &ForwardedRecordsAnswer) -> pb::OrderedRecords {
     use pb::ordered_records::{Answers, Refused, What};
     let what = match &from.results {
@@ -297,10 +287,6 @@ pub fn write_forwarded_records_answer(from: &ForwardedRecordsAnswer) -> pb::Orde
     pb::OrderedRecords { call: from.call, what: Some(what) }
 }
 
-/// Reads the answer to forwarded records.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<ForwardedRecordsAnswer, Malformed> {
     use pb::ordered_records::What;
     let results = match from.what.ok_or(Malformed("no answer"))? {
@@ -314,7 +300,6 @@ pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<Forward
     Ok(ForwardedRecordsAnswer { call: from.call, results })
 }
 
-#[must_use]
 pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
     use pb::from_validator::{Able, Alive, Hello, Unsealed, What};
     let what = match from {
@@ -340,10 +325,6 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
     pb::FromValidator { what: Some(what) }
 }
 
-/// Reads a validator's message.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, Malformed> {
     use pb::from_validator::What;
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
@@ -370,7 +351,6 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
 }
 
 /// Writes a super's message to a validator.
-#[must_use]
 pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
     use pb::to_validator::{Alive, Batch, Lead, Policy, Refused, Welcome, What};
     let what = match from {
@@ -401,10 +381,6 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
     pb::ToValidator { what: Some(what) }
 }
 
-/// Reads a super's message to a validator.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malformed> {
     use pb::to_validator::What;
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
@@ -438,7 +414,6 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
 }
 
 /// Writes a request for another validator's signature.
-#[must_use]
 pub fn write_attest_request(from: &AttestRequest) -> pb::AttestRequest {
     pb::AttestRequest {
         batch: from.attestation.batch,
@@ -448,9 +423,6 @@ pub fn write_attest_request(from: &AttestRequest) -> pb::AttestRequest {
 }
 
 /// Reads a request for this validator's signature.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_attest_request(from: &pb::AttestRequest) -> Result<AttestRequest, Malformed> {
     let attestation: Attestation = decode(&from.attestation, "an attestation that cannot be read")?;
     if attestation.batch != from.batch {
@@ -461,7 +433,6 @@ pub fn read_attest_request(from: &pb::AttestRequest) -> Result<AttestRequest, Ma
 
 /// Writes the answer to a request for a signature: a signature over the same attestation, or the reason why the
 /// validator does not sign.
-#[must_use]
 pub fn write_attest_answer(from: Result<Signature, String>) -> pb::AttestAnswer {
     use pb::attest_answer::{Not, What};
     let what = match from {
@@ -472,9 +443,6 @@ pub fn write_attest_answer(from: Result<Signature, String>) -> pb::AttestAnswer 
 }
 
 /// Reads the answer to a request for a signature.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Signature, String>, Malformed> {
     use pb::attest_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
@@ -484,7 +452,6 @@ pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Signature, St
 }
 
 /// Writes a part of a stream of sealed batches.
-#[must_use]
 pub fn write_sealed_part(from: &SealedPart) -> pb::SealedPart {
     use pb::sealed_part::{KeepNone, What};
     let what = match from {
@@ -496,9 +463,6 @@ pub fn write_sealed_part(from: &SealedPart) -> pb::SealedPart {
 }
 
 /// Reads a part of a stream of sealed batches.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_sealed_part(from: pb::SealedPart) -> Result<SealedPart, Malformed> {
     use pb::sealed_part::What;
     Ok(match from.what.ok_or(Malformed("an empty part"))? {
@@ -509,30 +473,22 @@ pub fn read_sealed_part(from: pb::SealedPart) -> Result<SealedPart, Malformed> {
 }
 
 /// Writes a request for one record.
-#[must_use]
 pub fn write_fetch_request(cluster: &str, digest: Digest, wait_ms: u64) -> pb::FetchRequest {
     pb::FetchRequest { cluster: cluster.into(), digest: digest.0.to_vec(), wait_ms }
 }
 
 /// Reads the digest in a request for one record.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_fetch_request(from: &pb::FetchRequest) -> Result<Digest, Malformed> {
     read_digest(&from.digest)
 }
 
 /// Writes the answer to a request for one record.
-#[must_use]
 pub fn write_fetch_answer(from: Option<&RecordWithProof>) -> pb::FetchAnswer {
     use pb::fetch_answer::{Missing, What};
     pb::FetchAnswer { what: Some(from.map_or(What::Missing(Missing {}), |found| What::Found(encode(found)))) }
 }
 
 /// Reads the answer to a request for one record.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Option<RecordWithProof>, Malformed> {
     use pb::fetch_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
@@ -542,13 +498,11 @@ pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Option<RecordWithProof
 }
 
 /// A record of a batch with its proof; `None` if `index` is out of range.
-#[must_use]
 pub fn record_with_proof(batch: &SealedBatch, index: u32) -> Option<RecordWithProof> {
     record_with_shared_proofs(batch, &batch.proofs(), index)
 }
 
 /// Like [`record_with_proof`], but with the batch's proofs, so that callers compute them only once for several records.
-#[must_use]
 pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u32) -> Option<RecordWithProof> {
     Some(RecordWithProof {
         record: batch.records.get(index as usize)?.clone(),

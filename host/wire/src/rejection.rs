@@ -37,7 +37,6 @@ codes! {
 
 impl RejectionCode {
     /// Whether the node that forwarded the records should retry them with another super.
-    #[must_use]
     pub const fn can_retry(&self) -> bool {
         matches!(
             self,

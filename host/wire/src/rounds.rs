@@ -1,8 +1,8 @@
 //! Messages between the supers of a group about rounds, as plain types of the kernel, and their conversion from and to
 //! protobuf.
 
-use kernel::base::id::{NodeId, RoundId, Signature, Term};
 use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::{NodeId, RoundId, Signature, Term};
 
 use crate::message::Malformed;
 use crate::pb;
@@ -14,21 +14,16 @@ pub const REPORT_BYTES: usize = 16 << 20;
 pub const MESSAGE_BYTES: usize = REPORT_BYTES + (4 << 10);
 
 /// Reads the leader's announcement of a round.
-#[must_use]
 pub const fn read_open_round(from: &pb::OpenRequest) -> OpenRound {
     OpenRound { round: RoundId(from.round), term: Term(from.term), base: RoundId(from.base) }
 }
 
 /// Writes the leader's announcement of a round.
-#[must_use]
 pub const fn write_open_round(from: OpenRound) -> pb::OpenRequest {
     pb::OpenRequest { round: from.round.0, term: from.term.0, base: from.base.0 }
 }
 
 /// Reads a partial report. The kernel checks its contents.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_partial_report(from: pb::ReportRequest) -> Result<SignedPartialReport, Malformed> {
     let signer = from.signer.as_slice().try_into().map_err(|_| Malformed("an invalid key of the signer"))?;
     let signature = from.signature.as_slice().try_into().map_err(|_| Malformed("a signature that is not 64 bytes"))?;
@@ -39,7 +34,6 @@ pub fn read_partial_report(from: pb::ReportRequest) -> Result<SignedPartialRepor
     Ok(SignedPartialReport { signer, payload: from.payload, signature: Signature(signature) })
 }
 
-#[must_use]
 pub fn write_partial_report(from: &SignedPartialReport) -> pb::ReportRequest {
     pb::ReportRequest {
         signer: from.signer.0.to_vec(),

@@ -1,7 +1,7 @@
 //! The bytes of a join token.
 
-use kernel::base::id::{ClusterId, Genesis, NodeId, is_name};
 use kernel::base::limits::SEATS;
+use kernel::{ClusterId, Genesis, NodeId, is_name};
 use prost::Message as _;
 
 use crate::pb;
@@ -20,7 +20,6 @@ pub struct TokenContent {
 
 impl TokenContent {
     /// Encodes the content as protobuf.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let to_message =
             |(key, address): &(NodeId, String)| pb::join_token::Super { key: key.0.into(), address: address.clone() };
@@ -35,7 +34,6 @@ impl TokenContent {
     }
 
     /// Decodes the result of [`Self::to_bytes`]; `None` for other bytes.
-    #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let pb::JoinToken { cluster, genesis, supers, secret, expires_ms } = pb::JoinToken::decode(bytes).ok()?;
         if !is_name(&cluster) || !(1..=usize::from(SEATS)).contains(&supers.len()) {

@@ -1,9 +1,9 @@
 //! Messages between validators and supers about statements, as plain types, and their conversion from and to protobuf.
 
-use kernel::base::id::{Digest, LogIndex, RoundId, Signature};
 use kernel::base::plain;
 use kernel::points::statement::{SignedStatement, Statement};
 use kernel::replay::audit::OPEN_STATEMENTS;
+use kernel::{Digest, LogIndex, RoundId, Signature};
 
 use crate::message::Malformed;
 use crate::pb;
@@ -41,42 +41,31 @@ pub struct AuditReport {
 }
 
 /// Writes a row of history.
-#[must_use]
 pub fn write_row((index, row): (LogIndex, Vec<u8>)) -> pb::StoredRow {
     pb::StoredRow { index: index.0, row }
 }
 
 /// Reads a row of history. The store checks its contents.
-#[must_use]
 pub fn read_row(from: pb::StoredRow) -> (LogIndex, Vec<u8>) {
     (LogIndex(from.index), from.row)
 }
 
 /// Writes the state from which a validator starts.
-#[must_use]
 pub fn write_start(from: AuditStart) -> pb::AuditStart {
     pb::AuditStart { state: from.state.map(write_row), sealed: from.sealed.as_ref().map(encode).unwrap_or_default() }
 }
 
 /// Reads the state from which a validator starts.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_start(from: pb::AuditStart) -> Result<AuditStart, Malformed> {
     let sealed = (!from.sealed.is_empty()).then(|| decode(&from.sealed, "an invalid statement")).transpose()?;
     Ok(AuditStart { state: from.state.map(read_row), sealed })
 }
 
-/// Reads the request for a component.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_component_request(from: &pb::AuditComponentRequest) -> Result<Digest, Malformed> {
     read_digest(&from.digest)
 }
 
 /// Writes a validator's report.
-#[must_use]
 pub fn write_report(from: &AuditReport) -> pb::AuditReport {
     let write = |(statement, signature): &(Statement, Signature)| pb::StatementSignature {
         statement: statement.payload(),
@@ -91,9 +80,6 @@ pub fn write_report(from: &AuditReport) -> pb::AuditReport {
 }
 
 /// Reads a validator's report. The signatures are not verified here.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_report(from: &pb::AuditReport) -> Result<AuditReport, Malformed> {
     if from.signatures.len() > OPEN_STATEMENTS {
         return Err(Malformed("too many signatures"));

@@ -1,6 +1,6 @@
 //! The protocol version and the software version of this release.
 
-use kernel::base::id::ProtocolVersion;
+use kernel::ProtocolVersion;
 
 /// The protocol version in our hellos and pongs.
 pub const OURS: ProtocolVersion = ProtocolVersion::OURS;

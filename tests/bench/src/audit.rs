@@ -6,13 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use kernel::base::id::{NodeId, RoundId, Seat, Term};
 use kernel::base::random::Random;
-use kernel::machine::command::{Answer, Command, Settle, StartTerm};
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
 use kernel::round::{Bits, OpenRound, PartialReport, merge, rtt_code};
-use kernel::testing;
+use kernel::{Answer, Command, NodeId, RoundId, Seat, Settings, Settle, StartTerm, Term, testing};
 use net::keys::NodeKey;
 use store::{Disk, KEYFRAME_ROUNDS, Store};
 

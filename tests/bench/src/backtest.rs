@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::random::Random;
 
 use crate::figures::print_target;

@@ -2,10 +2,7 @@
 
 use anyhow::{Result, bail};
 use kernel::base::cbor;
-use kernel::base::id::LogIndex;
-use kernel::machine::command::{Claim, Command};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::settings::Settings;
+use kernel::{Claim, Command, FeatureLevel, LogIndex, Settings};
 use serde_json::json;
 use store::{Disk, Store};
 

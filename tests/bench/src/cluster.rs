@@ -2,18 +2,16 @@
 
 use anyhow::{Result, anyhow, bail};
 use kernel::base::envelope::CLAIM_TYPE;
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat, Signature};
 use kernel::base::random::Random;
-use kernel::machine::command::{AuthMethod, Claim, Command, CreateCluster, Entry, Ip, Join};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::round::{GuardResult, Indexed, OpenRound, Presence, Report, SignedPartialReport, fact, rtt_code};
 use kernel::signed::Proof;
 use kernel::testing::{self, PolicyUpload};
+use kernel::{
+    AuthMethod, Claim, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex,
+    NodeId, RowWrite, Seat, Settings, Signature, State,
+};
 use net::keys::NodeKey;
 use policy::{Admitted, Engine};
 use serde_json::{Value, json};

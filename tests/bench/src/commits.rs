@@ -16,9 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use kernel::base::id::NodeId;
-use kernel::machine::command::Operation;
-use kernel::testing;
+use kernel::{NodeId, Operation, testing};
 use raft::Group;
 
 use crate::api_clients::ApiGroup;

@@ -3,8 +3,7 @@
 use anyhow::{Context as _, Result, anyhow, ensure};
 use api::view::{EarningsBy, SumStatus};
 use clap::Args;
-use kernel::base::id::{LogIndex, NodeId};
-use kernel::machine::settings::Settings;
+use kernel::{LogIndex, NodeId, Settings};
 use routes::points::earnings::{Calendar, Node, Request};
 use store::{Disk, LineKey, Seek, Store};
 

@@ -1,7 +1,8 @@
 //! Collects and prints measured durations.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 /// Durations of repeated measurements.
 #[derive(Clone, Debug, Default)]
@@ -68,11 +69,11 @@ pub(crate) fn print_minimum(name: &str, ratio: f64, target: f64) -> bool {
 fn print_verdict(figure: &str, met: bool) -> bool {
     let line = format!("  {figure}: {}\n", if met { "met" } else { "MISSED" });
     print!("{line}");
-    TARGETS.lock().unwrap_or_else(PoisonError::into_inner).push_str(&line);
+    TARGETS.lock().push_str(&line);
     met
 }
 
 /// The lines of the targets since the last call.
 pub(crate) fn take_targets() -> String {
-    std::mem::take(&mut TARGETS.lock().unwrap_or_else(PoisonError::into_inner))
+    std::mem::take(&mut TARGETS.lock())
 }

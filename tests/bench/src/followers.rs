@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::round::walk::Timing;
 use net::listen::capacity::descriptors_for;
 use net::listen::raise_descriptor_limit;

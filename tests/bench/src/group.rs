@@ -9,11 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Command, CreateCluster, Super};
-use kernel::machine::outcome::Reply;
-use kernel::machine::settings::Settings;
-use kernel::testing;
+use kernel::{Command, CreateCluster, NodeId, Reply, Settings, Super, testing};
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -183,7 +179,6 @@ fn join(number: u16) -> Command {
     Command::Join(testing::join(member(number), &format!("node-{number}"), NOW_MS))
 }
 
-/// The key of a member.
 pub(crate) fn member(number: u16) -> NodeId {
     let [high, low] = number.to_be_bytes();
     key([9, high, low])

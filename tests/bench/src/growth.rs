@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use kernel::machine::command::Command;
+use kernel::Command;
 use kernel::policies::columns::DecisionInputs;
 use raft::StateLock;
 use store::{Disk, SpoolLocation, Store};

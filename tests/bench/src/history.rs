@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use kernel::machine::features::FeatureLevel;
+use kernel::FeatureLevel;
 use network::{Network, PongData, ROUND_MS};
 use store::{Backup, Disk, KEYFRAME_ROUNDS, Store, TableUsage};
 use test_cluster::kit::try_until;

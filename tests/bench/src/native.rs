@@ -1,9 +1,9 @@
 //! The default policies without WebAssembly: the same crates, compiled natively and called with the same columns.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
+use parking_lot::Mutex;
 use pingward_sdk::{export, types};
 
 use crate::figures::Samples;
@@ -46,17 +46,11 @@ pub(crate) fn round_of(call: &Call<'_>) -> types::Round {
 }
 
 /// Calls `reward-flat` natively, with the component's inputs.
-///
-/// # Errors
-/// The policy's error.
 pub(crate) fn reward(call: &Call<'_>, members: &types::Members) -> Result<types::Settlement, String> {
     export::settle::<reward_flat::Flat>(call.config, &round_of(call), members, call.memory.to_vec())
 }
 
 /// Calls `ban-strikes` natively, with the component's inputs.
-///
-/// # Errors
-/// The policy's error.
 pub(crate) fn judge(call: &Call<'_>, members: &types::Members) -> Result<types::Judgement, String> {
     export::judge::<ban_strikes::Strikes>(call.config, &round_of(call), members, call.memory.to_vec())
 }
@@ -89,7 +83,7 @@ impl<'a> ComparedPolicy<'a> {
 
     /// Returns the durations since the last call of this function.
     pub(crate) fn take_times(&self) -> Times {
-        std::mem::take(&mut *self.times.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.times.lock())
     }
 
     fn run_both<A, N>(
@@ -114,7 +108,7 @@ impl<'a> ComparedPolicy<'a> {
             drop(natives.time(|| native(&members)));
         }
         let is_same = run.result.as_ref().is_ok_and(|answer| same(answer, &native_answer));
-        let mut times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = self.times.lock();
         times.wasm += wasm_time;
         times.native += native_time;
         times.warm = (wasms.median(), natives.median());

@@ -11,7 +11,7 @@ mod verifications;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
@@ -19,13 +19,13 @@ use api::header::{Header, create_record, random_nonce};
 use clap::Args;
 use config::{Config, PeerAddress, Role, Storage};
 use kernel::base::envelope::RECORD_TYPE;
-use kernel::base::id::{Digest, LogIndex};
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::records::validators::{Validator, least_quorum};
+use kernel::{AuthMethod, Command, Digest, LogIndex, Operate, Operation};
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
+use parking_lot::Mutex;
 use records::RecordsPart;
 use server::Node;
 use supernode::SuperPart;
@@ -169,7 +169,7 @@ struct TestCluster {
 
 /// A follower that accepts records. Clients submit records to it and wait until it has stored the seals.
 struct RecordFollower {
-    author: kernel::base::id::NodeId,
+    author: kernel::NodeId,
     part: RecordsPart,
     /// By digest of a record: notifies the client that waits for its seal.
     waiting: Mutex<BTreeMap<Digest, oneshot::Sender<()>>>,
@@ -372,7 +372,7 @@ impl RecordFollower {
             }
         };
         let (seal_tx, seal_rx) = oneshot::channel();
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert(record.digest(), seal_tx);
+        self.waiting.lock().insert(record.digest(), seal_tx);
         match self.part.ingress.submit(record).await {
             Ok(OrderResult::At { .. }) => {}
             Ok(OrderResult::Refused(reject)) => bail!("refused: {reject:?}"),
@@ -388,7 +388,7 @@ impl RecordFollower {
         let Some(store) = self.part.store.borrow().clone() else { return };
         let mut reader = self.part.feed.read_after(LogIndex(0), store);
         while let Ok(page) = reader.next().await {
-            let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut waiting = self.waiting.lock();
             for batch in page {
                 for record in &batch.records {
                     if let Some(seal_tx) = waiting.remove(&record.digest()) {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::machine::command::Command;
+use kernel::Command;
 use kernel::policies::columns::DecisionInputs;
 use policy::Admitted;
 use store::{Disk, Store};

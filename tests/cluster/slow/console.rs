@@ -12,9 +12,9 @@ use api::view::CertificateView;
 use cluster::kit::{
     Process, Site, find_member, get, repository_file, request, run_ok, start_demo, start_super, until, wait_for_round,
 };
-use kernel::base::id::{ClusterId, Digest};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
 use kernel::records::tree::Tree;
+use kernel::{ClusterId, Digest};
 use net::keys::NodeKey;
 use serde_json::json;
 use tab::Tab;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use commands::client::ApiClient;
 use commands::text::pluralize;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::keys::NodeKey;
 use serde_json::Value;
 use tokio::task::JoinHandle;
@@ -30,7 +30,6 @@ pub struct Stalls {
 
 impl Stalls {
     /// Starts the detection.
-    #[must_use]
     pub fn watch() -> Self {
         let worst_us = Arc::new(AtomicU64::new(0));
         let worst = Arc::clone(&worst_us);
@@ -46,7 +45,6 @@ impl Stalls {
     }
 
     /// The longest stall since the last call.
-    #[must_use]
     pub fn take(&self) -> Duration {
         Duration::from_micros(self.worst_us.swap(0, Ordering::Relaxed))
     }
@@ -60,9 +58,6 @@ impl Drop for Stalls {
 
 /// Checks all rounds after the round `after`. All followers were running, so none may be down in a trusted round or
 /// lose its good standing. Returns the last round and the violations.
-///
-/// # Errors
-/// The API does not answer.
 pub async fn find_misses(api: &ApiClient, after: u64) -> Result<(u64, Vec<String>)> {
     let (mut last, mut violations) = (after, Vec::new());
     loop {
@@ -89,9 +84,6 @@ pub async fn find_misses(api: &ApiClient, after: u64) -> Result<(u64, Vec<String
 }
 
 /// Checks that each follower has a good standing and no strikes.
-///
-/// # Errors
-/// The API does not answer.
 pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey]) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     for key in keys {
@@ -105,9 +97,6 @@ pub async fn find_strikes(api: &ApiClient, keys: &[NodeKey]) -> Result<Vec<Strin
 }
 
 /// Waits until all members report their state at the same log index. Returns a violation if the states differ.
-///
-/// # Errors
-/// The supers did not reach the same log index in time.
 pub async fn compare_states(supers: &Supers, load: &Load) -> Result<Option<String>> {
     let members = supers.members();
     let states = until_async("all supers to report their state at the same log index", async || {
@@ -129,9 +118,6 @@ pub async fn compare_states(supers: &Supers, load: &Load) -> Result<Option<Strin
 }
 
 /// Checks that the sum of the treasury and the accounts of `keys` is zero. No points may be paid during the check.
-///
-/// # Errors
-/// The API does not answer.
 pub async fn check_accounts(api: &ApiClient, keys: &[NodeId]) -> Result<Option<String>> {
     let treasury =
         get(api, "/v1/accounts/treasury").await?["balance"].as_i64().context("the account has no `balance`")?;

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use commands::client::ApiClient;
 use commands::text::pluralize;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::random::Random;
 use net::keys::NodeKey;
 use raft::Timing;
@@ -103,7 +103,6 @@ pub struct Report {
 
 impl Report {
     /// A percentile of [`Report::resume_times`]; zero without kills.
-    #[must_use]
     pub fn percentile(&self, percent: usize) -> Duration {
         let mut all = self.resume_times.clone();
         all.sort_unstable();
@@ -111,7 +110,6 @@ impl Report {
         all.get(at).copied().unwrap_or_default()
     }
 
-    #[must_use]
     pub fn text(&self) -> String {
         let Timing { heartbeat, election_min, election_max } = Timing::default();
         let OperationCounts { answered, unanswered, retries, lost_reads } = self.operations;
@@ -160,16 +158,12 @@ impl Report {
     }
 
     /// Whether writes resumed within the targets.
-    #[must_use]
     pub fn in_time(&self) -> bool {
         self.percentile(50) < Duration::from_secs(1) && self.percentile(99) < Duration::from_secs(2)
     }
 }
 
 /// Runs all faults and checks.
-///
-/// # Errors
-/// The run could not finish. Violated invariants are in the report instead.
 pub async fn run(options: &Options) -> Result<Report> {
     let dir = tempfile::tempdir_in(&options.dir).with_context(|| options.dir.display().to_string())?;
     let report = run_in(dir.path(), options).await;

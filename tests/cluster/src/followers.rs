@@ -53,9 +53,6 @@ pub struct Followers {
 impl Followers {
     /// Starts `count` followers that know these supers, and find others automatically. If `from` is not empty, they
     /// connect from these addresses in turn, because a super limits the connections per address.
-    ///
-    /// # Errors
-    /// The system does not allow this process to open enough files.
     pub fn start(count: usize, cluster: &str, supers: &[PeerAddress], from: &[IpAddr]) -> Result<Self> {
         let descriptors = net::listen::raise_descriptor_limit();
         let wanted = count as u64 * 2 + 200;
@@ -85,9 +82,6 @@ impl Followers {
     }
 
     /// Shuts down all followers regularly.
-    ///
-    /// # Errors
-    /// A follower had failed before.
     pub async fn stop(mut self) -> Result<()> {
         self.stop.cancel();
         while let Some(ended) = self.tasks.join_next().await {

@@ -80,9 +80,6 @@ struct PossibleState<S> {
 }
 
 /// Checks the history of one object.
-///
-/// # Errors
-/// The history is not linearizable, or it is too large to check.
 pub fn check<M: Model>(model: &M, history: &[Operation<M::Call, M::Answer>]) -> Result<(), CheckError> {
     Search::new(model, history).run()
 }

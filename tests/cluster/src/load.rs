@@ -4,8 +4,8 @@
 //! If the result of a claim is unknown, the client retries it with the same content on any super. All attempts count as
 //! one operation, from the first call to the last answer. Some claims are abandoned instead and stay unanswered.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
@@ -15,6 +15,7 @@ use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::random::Random;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
@@ -87,13 +88,8 @@ pub struct OperationCounts {
     pub lost_reads: u64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Load {
     /// Starts the clients. `keys` are members with earned points; `cluster` is `id#genesis`.
-    #[must_use]
     pub fn start(cluster: &str, keys: &[NodeKey], supers: Vec<ApiClient>, seed: u64) -> Self {
         let wallets = WALLETS.min(keys.len()).max(1);
         let nodes_per_wallet = (keys.len() / wallets).clamp(1, CLAIMERS);
@@ -127,21 +123,19 @@ impl Load {
     }
 
     /// Current time of the histories in µs.
-    #[must_use]
     pub fn now_us(&self) -> u64 {
         self.shared.now_us()
     }
 
     /// Sets the supers that clients use.
     pub fn set_supers(&self, supers: Vec<ApiClient>) {
-        *lock(&self.shared.supers) = supers;
+        *self.shared.supers.lock() = supers;
     }
 
     /// The time of the first answer that confirms a payment, in µs. Only claims that were sent at `us` or later count.
     /// `None` if there is no such answer yet.
-    #[must_use]
     pub fn first_paid_after(&self, us: u64) -> Option<u64> {
-        let paid = lock(&self.shared.paid);
+        let paid = self.shared.paid.lock();
         // The list is sorted by answer time, so only its end is relevant.
         let recent = paid.iter().rev().take_while(|(_, answered)| *answered >= us);
         recent.filter(|(called, _)| *called >= us).map(|(_, answered)| *answered).min()
@@ -154,7 +148,6 @@ impl Load {
     }
 
     /// Numbers of operations so far.
-    #[must_use]
     pub fn operation_counts(&self) -> OperationCounts {
         let mut counts = OperationCounts {
             retries: self.shared.retries.load(Ordering::Relaxed),
@@ -162,7 +155,7 @@ impl Load {
             ..OperationCounts::default()
         };
         for object in &self.shared.objects {
-            let history = lock(&object.history);
+            let history = object.history.lock();
             let answered = history.iter().filter(|row| row.answered.is_some()).count();
             counts.answered += answered;
             counts.unanswered += history.len() - answered;
@@ -171,23 +164,20 @@ impl Load {
     }
 
     /// Stops the clients, reads all wallets once more, and checks all histories. Returns the violations.
-    ///
-    /// # Errors
-    /// A client failed, or no super answers.
     pub async fn finish(&mut self) -> Result<Vec<String>> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
             ended?;
         }
-        let mut violations = lock(&self.shared.violations).clone();
-        let apis = lock(&self.shared.supers).clone();
+        let mut violations = self.shared.violations.lock().clone();
+        let apis = self.shared.supers.lock().clone();
         for (number, object) in self.shared.objects.iter().enumerate() {
             for api in &apis {
                 let row =
                     self.shared.balance("the end", object, api).await.context("a wallet cannot be read at the end")?;
-                lock(&object.history).push(row);
+                object.history.lock().push(row);
             }
-            let history = lock(&object.history).clone();
+            let history = object.history.lock().clone();
             if let Err(error) = check(&Wallet { claimers: object.keys.len() }, &history) {
                 violations.push(format!("wallet {number}: {error}"));
             }
@@ -302,7 +292,7 @@ impl Client {
     }
 
     fn api(&mut self) -> Option<ApiClient> {
-        let supers = lock(&self.shared.supers);
+        let supers = self.shared.supers.lock();
         let at = self.random.index(supers.len());
         supers.get(at).cloned()
     }
@@ -317,7 +307,7 @@ impl Client {
             self.shared.balance(&self.name, object, &api).await
         };
         match row {
-            Some(row) => lock(&object.history).push(row),
+            Some(row) => object.history.lock().push(row),
             None => drop(self.shared.lost_reads.fetch_add(1, Ordering::Relaxed)),
         }
     }
@@ -340,7 +330,7 @@ impl Client {
                 Attempt::NotApplied | Attempt::SlowDown => {}
                 Attempt::Unknown => is_uncertain = true,
                 Attempt::Unexpected(why) => {
-                    lock(&shared.violations).push(format!("{}: claim of {amount} points failed: {why}", self.name));
+                    shared.violations.lock().push(format!("{}: claim of {amount} points failed: {why}", self.name));
                     break None;
                 }
             }
@@ -350,7 +340,7 @@ impl Client {
                 break None;
             }
             if since.elapsed() > WRITE_TIMEOUT {
-                lock(&shared.violations).push(format!(
+                shared.violations.lock().push(format!(
                     "{}: a claim got no answer within {} s",
                     self.name,
                     WRITE_TIMEOUT.as_secs()
@@ -361,10 +351,10 @@ impl Client {
             tokio::time::sleep(RETRY_DELAY).await;
         };
         if let Some((Answer::Paid(_), us)) = answered {
-            lock(&shared.paid).push((called_us, us));
+            shared.paid.lock().push((called_us, us));
         }
         let call = Call::Claim { claimer, sequence, amount };
-        lock(&object.history).push(Operation { client: self.name.clone(), call, called_us, answered });
+        object.history.lock().push(Operation { client: self.name.clone(), call, called_us, answered });
         if let Some(own) = self.claimers.get_mut(at) {
             own.next += 1;
         }

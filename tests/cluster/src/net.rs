@@ -42,9 +42,6 @@ pub struct SuperAddresses {
 
 impl Net {
     /// Uses network namespaces if this process may create them, otherwise proxies.
-    ///
-    /// # Errors
-    /// The system call or command failed.
     pub async fn new() -> Result<Self> {
         if namespaces::in_own_namespaces() {
             return Ok(Self::Namespaces(Namespaces::new()?));
@@ -53,7 +50,6 @@ impl Net {
     }
 
     /// Name of the kind, for the report.
-    #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Namespaces(_) => "network namespaces",
@@ -62,7 +58,6 @@ impl Net {
     }
 
     /// Local addresses from which followers connect. If empty, all followers use the same address.
-    #[must_use]
     pub fn sources(&self) -> Vec<IpAddr> {
         match self {
             Self::Namespaces(_) => Namespaces::sources(),
@@ -71,15 +66,10 @@ impl Net {
     }
 
     /// Whether supers see the real source port of a connection.
-    #[must_use]
     pub const fn preserves_ports(&self) -> bool {
         matches!(self, Self::Namespaces(_))
     }
 
-    /// The addresses of a super.
-    ///
-    /// # Errors
-    /// There is no super with this number.
     pub fn addresses(&self, at: usize) -> Result<SuperAddresses> {
         match self {
             Self::Namespaces(_) => Namespaces::addresses(at),
@@ -88,7 +78,6 @@ impl Net {
     }
 
     /// The addresses of a super after `moves` moves; `None` if it cannot move.
-    #[must_use]
     pub fn addresses_after_move(&self, addresses: SuperAddresses, moves: u16) -> Option<SuperAddresses> {
         let Self::Namespaces(_) = self else { return None };
         let mut grpc = addresses.grpc;
@@ -97,7 +86,6 @@ impl Net {
     }
 
     /// A command that runs in a super's network.
-    #[must_use]
     pub fn command(&self, at: usize, program: &Path) -> Command {
         match self {
             Self::Namespaces(_) => Namespaces::command(at, program),
@@ -113,9 +101,6 @@ impl Net {
     }
 
     /// Drops all traffic from one super to another, in this direction only.
-    ///
-    /// # Errors
-    /// The system command failed.
     pub fn cut(&self, from: usize, to: usize) -> Result<()> {
         match self {
             Self::Namespaces(_) => Namespaces::cut(from, to),
@@ -127,9 +112,6 @@ impl Net {
     }
 
     /// Drops all traffic to and from a super.
-    ///
-    /// # Errors
-    /// The system command failed.
     pub fn isolate(&self, at: usize) -> Result<()> {
         match self {
             Self::Namespaces(_) => Namespaces::isolate(at),
@@ -141,9 +123,6 @@ impl Net {
     }
 
     /// Ends all cuts.
-    ///
-    /// # Errors
-    /// The system command failed.
     pub fn heal(&self) -> Result<()> {
         match self {
             Self::Namespaces(_) => Namespaces::heal(),

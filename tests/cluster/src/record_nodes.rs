@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, anyhow};
 use commands::client::ApiClient;
 use config::PeerAddress;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::keys::NodeKey;
 
 use crate::kit::{Process, Site, program, until_async};
@@ -45,10 +45,6 @@ impl RecordNode {
         alive.map(drop).with_context(|| self.process.last_lines())
     }
 
-    /// A client for the node's API.
-    ///
-    /// # Errors
-    /// The address is invalid.
     pub fn api(&self) -> Result<ApiClient> {
         ApiClient::url(&self.site.api).map_err(|failure| anyhow!("{failure}"))
     }

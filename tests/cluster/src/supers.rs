@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, anyhow};
 use commands::client::ApiClient;
 use config::PeerAddress;
 use http::Method;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::keys::NodeKey;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -29,9 +29,6 @@ pub async fn read(api: &ApiClient, route: &str) -> Option<Value> {
 }
 
 /// Reads from a super's API.
-///
-/// # Errors
-/// The API returned an error or no answer.
 pub async fn get(api: &ApiClient, route: &str) -> Result<Value> {
     api.get(route).await.map_err(|failure| anyhow!("{failure}"))
 }
@@ -61,16 +58,11 @@ pub struct Super {
 }
 
 impl Super {
-    /// A client for the super's API.
-    ///
-    /// # Errors
-    /// The address is invalid.
     pub fn api(&self) -> Result<ApiClient> {
         ApiClient::url(&format!("http://{}", self.addresses.rest)).map_err(|failure| anyhow!("{failure}"))
     }
 
     /// A client for the super's API with operator rights.
-    #[must_use]
     pub fn admin(&self) -> ApiClient {
         ApiClient::socket(&self.folder.join("data/admin.sock"))
     }
@@ -85,20 +77,15 @@ impl Drop for Super {
 
 impl Supers {
     /// Creates an empty group. The files of its supers will be in `dir`.
-    #[must_use]
     pub const fn new(net: Net, dir: PathBuf, round_ms: u64) -> Self {
         Self { net, dir, round_ms, supers: Vec::new() }
     }
 
-    #[must_use]
     pub fn all(&self) -> &[Super] {
         &self.supers
     }
 
     /// The super with this number.
-    ///
-    /// # Errors
-    /// There is no super with this number.
     pub fn super_at(&self, at: usize) -> Result<&Super> {
         self.supers.get(at).with_context(|| format!("there is no super {at}"))
     }
@@ -108,13 +95,11 @@ impl Supers {
     }
 
     /// Numbers of the voters.
-    #[must_use]
     pub fn members(&self) -> Vec<usize> {
         self.supers.iter().enumerate().filter(|(_, node)| node.is_member).map(|(at, _)| at).collect()
     }
 
     /// Addresses and keys of the voters.
-    #[must_use]
     pub fn addresses(&self) -> Vec<PeerAddress> {
         let members = self.supers.iter().filter(|node| node.is_member);
         members
@@ -127,9 +112,6 @@ impl Supers {
     }
 
     /// Creates and starts another super. The first one creates the cluster; the others wait to be added.
-    ///
-    /// # Errors
-    /// The super cannot be started.
     pub async fn start_another(&mut self) -> Result<usize> {
         let at = self.supers.len();
         let addresses = self.net.addresses(at)?;
@@ -165,9 +147,6 @@ impl Supers {
     }
 
     /// Starts a super's process and waits until it responds.
-    ///
-    /// # Errors
-    /// The process cannot be started, or does not respond.
     pub async fn start(&mut self, at: usize) -> Result<()> {
         self.super_at_mut(at)?.process = self.run_process(at, &self.super_at(at)?.folder)?;
         self.wait_for_api(at).await
@@ -191,9 +170,6 @@ impl Supers {
     }
 
     /// Runs `pingward audit` on the leader's history. Returns its output if it fails, which no fault may cause.
-    ///
-    /// # Errors
-    /// There is no leader, or the program cannot be started.
     pub async fn audit_history(&self) -> Result<Option<String>> {
         let mut command = std::process::Command::new(program());
         command.arg("audit").current_dir(&self.super_at(self.leader().await?)?.folder);
@@ -203,33 +179,21 @@ impl Supers {
     }
 
     /// Kills a super's process without a shutdown.
-    ///
-    /// # Errors
-    /// There is no super with this number.
     pub fn kill(&mut self, at: usize) -> Result<()> {
         self.super_at_mut(at).map(|node| node.process.end())
     }
 
     /// Pauses a super's process.
-    ///
-    /// # Errors
-    /// There is no super with this number.
     pub fn pause(&self, at: usize) -> Result<()> {
         self.super_at(at).map(|node| node.process.signal(Signal::STOP))
     }
 
     /// Continues a paused process.
-    ///
-    /// # Errors
-    /// There is no super with this number.
     pub fn resume(&self, at: usize) -> Result<()> {
         self.super_at(at).map(|node| node.process.signal(Signal::CONT))
     }
 
     /// The super that reports itself as the leader.
-    ///
-    /// # Errors
-    /// There is no leader in time.
     pub async fn leader(&self) -> Result<usize> {
         until_async("a leader", async || {
             for at in self.members() {
@@ -245,9 +209,6 @@ impl Supers {
     }
 
     /// Adds a waiting super to the group and promotes it to a voter.
-    ///
-    /// # Errors
-    /// The group rejects the change, or does not answer in time.
     pub async fn add(&mut self, at: usize) -> Result<()> {
         let (key, address) = (self.super_at(at)?.key, self.super_at(at)?.addresses.advertised.to_string());
         let body = json!({ "node": key.to_string(), "address": address });
@@ -259,9 +220,6 @@ impl Supers {
     }
 
     /// Removes a super from the group and kills its process.
-    ///
-    /// # Errors
-    /// The group rejects the change, or does not answer in time.
     pub async fn remove(&mut self, at: usize) -> Result<()> {
         let route = format!("/v1/cluster/members/{}", self.super_at(at)?.key);
         self.super_at_mut(at)?.is_member = false;
@@ -291,9 +249,6 @@ impl Supers {
 
     /// Waits until all members vote, respond to the leader and have its whole log, and until two more rounds are
     /// settled.
-    ///
-    /// # Errors
-    /// The group is not healthy in time.
     pub async fn wait_until_healthy(&self) -> Result<()> {
         let mut problem = String::new();
         let healthy = until_async("all members to be healthy", async || match self.find_problem().await {
@@ -340,15 +295,11 @@ impl Supers {
     }
 
     /// The last log lines of each super.
-    #[must_use]
     pub fn all_last_log_lines(&self) -> String {
         self.supers.iter().map(|node| node.process.last_lines()).collect::<Vec<_>>().join("\n")
     }
 
     /// The last round that any member has settled.
-    ///
-    /// # Errors
-    /// No member answers in time.
     pub async fn last_settled_round(&self) -> Result<u64> {
         until_async("a member to report the last settled round", async || {
             let mut latest = None;

@@ -17,7 +17,7 @@ use cluster::kit::{
     Process, Site, WebServer, find_member, get, program, run, run_err, try_get, until, until_event, wait_for_rounds,
     wait_until_paid_again,
 };
-use kernel::machine::features::FeatureLevel;
+use kernel::FeatureLevel;
 
 fn start(with: &Path, site: &Site) -> Process {
     let mut command = Command::new(with);

@@ -5,7 +5,7 @@ mod replies;
 mod signed;
 mod texts;
 
-use kernel::base::id::{ClusterId, Genesis};
+use kernel::{ClusterId, Genesis};
 use net::keys::NodeKey;
 
 fn key(number: u8) -> NodeKey {

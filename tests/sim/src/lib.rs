@@ -143,7 +143,6 @@ pub struct RunResult {
     pub lines: Vec<String>,
 }
 
-#[must_use]
 pub fn run_seed(seed: u64, options: Options) -> RunResult {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let _seeded = ::raft::seed(kernel::base::random::mix(seed ^ 0x6472_6177));

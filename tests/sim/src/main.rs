@@ -22,9 +22,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use sim::{Options, RunResult, Scenario, run_seed};
 
 /// Number of seeds between two progress messages.
@@ -116,7 +116,7 @@ fn run_many(seeds: Range<u64>, options: Options) -> ExitCode {
                         return;
                     }
                     let result = run_seed(seed, options);
-                    let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut total = total.lock();
                     total.add(&result, options);
                     if total.seeds.is_multiple_of(PROGRESS) {
                         println!(
@@ -130,7 +130,7 @@ fn run_many(seeds: Range<u64>, options: Options) -> ExitCode {
             });
         }
     });
-    let total = total.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let total = total.into_inner();
     let hours = total.simulated_us as f64 / sim::S as f64 / 3_600.0;
     println!(
         "{} seeds, {} events, {hours:.1} cluster-hours simulated in {:.0} s",

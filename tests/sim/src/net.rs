@@ -5,10 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use config::PeerAddress;
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Claim, Join};
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::{Claim, Join, NodeId, Rejection, Reply};
 use wire::message::{FromFollower, ToFollower};
 
 use crate::raft::{Id, Message};
@@ -58,7 +56,6 @@ pub(crate) enum ProposalRequest {
 pub(crate) enum FollowerMessage {
     /// The follower opens a connection.
     Connect,
-    /// A message of the follower's stream.
     Stream(FromFollower),
     /// The follower asks for the directory.
     Directory,

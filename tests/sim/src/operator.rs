@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::machine::command::Operation;
-use kernel::testing;
+use kernel::{Operation, testing};
 
 use crate::raft::{Config, Id, Payload};
 use crate::real::MembershipChange;

@@ -1,8 +1,7 @@
 //! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
 //! so it repeats each command until it sees the payout, and sometimes long after.
 
-use kernel::machine::command::Operation;
-use kernel::testing;
+use kernel::{Operation, testing};
 
 use crate::random::Draw as _;
 use crate::world::World;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::walk::CheckPlan;
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::random::{Random, mix};
 use kernel::round::leader::MergeInput;
 use tokio::time::{Instant, sleep_until};
@@ -215,7 +215,6 @@ impl World {
         self.check_invariants();
     }
 
-    /// The result of the run.
     fn into_result(mut self) -> RunResult {
         let mut lines = std::mem::take(&mut self.lines);
         if let Some(violation) = &self.oracle.violation {

@@ -4,9 +4,10 @@
 //! nobody has described would never be noticed.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 use jsonschema::Validator;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 /// The description, with objects that allow no other fields.
@@ -77,7 +78,7 @@ pub fn schema(name: &str) -> Value {
 }
 
 fn validator(schema: &Value) -> Arc<Validator> {
-    let mut validators = VALIDATORS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut validators = VALIDATORS.lock();
     let compile = || {
         let root = json!({ "allOf": [schema], "components": API["components"] });
         Arc::new(jsonschema::validator_for(&root).unwrap())

@@ -9,14 +9,12 @@ mod texts;
 use std::path::{Path, PathBuf};
 
 /// The root of the repository.
-#[must_use]
 pub fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(2).unwrap_or(here).to_path_buf()
 }
 
 /// All files below a folder whose names end with `suffix`, sorted. Skips hidden folders, `target` and `node_modules`.
-#[must_use]
 pub fn files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     let mut folders = vec![folder.to_path_buf()];

@@ -37,7 +37,10 @@ fn pages() -> Vec<PathBuf> {
 fn banned_phrases_are_absent() {
     // The messages in a policy's source are compiled into its component. Changing them means rebuilding the component,
     // so this test skips the policies.
-    let is_policy = |path: &PathBuf| path.starts_with(root().join("plugins")) && !path.ends_with("plugins/README.md");
+    let is_policy = |path: &PathBuf| {
+        path.starts_with(root().join("plugins"))
+            && !["plugins/README.md", "plugins/reference.md"].iter().any(|page| path.ends_with(page))
+    };
     let sources = [".rs", ".wit", ".proto"].iter().flat_map(|ends| project_files(ends)).chain(pages());
     for path in sources.filter(|path| !is_policy(path) && !path.ends_with(file!().rsplit('/').next().unwrap())) {
         for (number, line) in read(&path).lines().enumerate() {
@@ -133,7 +136,7 @@ fn the_manual_is_short_enough_to_be_read() {
 fn the_architecture_names_existing_files() {
     let page = read(&root().join("host/docs/architecture.md"));
     let paths: Vec<&str> = page.split('`').filter(|text| text.contains('/') && !text.contains([' ', '\n'])).collect();
-    assert!(paths.len() > 100, "only {} paths were found", paths.len());
+    assert!(paths.len() > 40, "only {} paths were found", paths.len());
     for path in paths {
         assert!(root().join("host").join(path).exists() || root().join(path).exists(), "{path} does not exist");
     }

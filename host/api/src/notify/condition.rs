@@ -4,8 +4,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use kernel::Standing;
 use kernel::base::format::format_duration;
-use kernel::base::standing::Standing;
 use kernel::members::warning::WarningCause;
 use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub struct Condition {
 }
 
 mod standing_name {
-    use kernel::base::standing::Standing;
+    use kernel::Standing;
     use serde::de::Error as _;
     use serde::{Deserialize as _, Deserializer, Serializer};
 
@@ -69,7 +69,6 @@ pub struct Answer {
 
 impl Condition {
     /// The condition that follows this one, from an answer of `GET /v1/nodes/{node}`; `None` if that is no follower.
-    #[must_use]
     pub fn updated(&self, detail: &NodeDetail, offline_after: Duration) -> Option<Self> {
         let node = &detail.node;
         let standing = Standing::parse(node.standing.as_deref()?)?;
@@ -117,14 +116,12 @@ impl Condition {
     }
 
     /// The condition to compare a first one with: current problems are then reported, and old news is not.
-    #[must_use]
     pub fn without_problems(&self) -> Self {
         let (answer, payout_address) = (self.answer.clone(), self.payout_address.clone());
         Self { answer, payout_address, is_retired: self.is_retired, ..Self::default() }
     }
 
     /// The notifications about the change from `before` to this condition.
-    #[must_use]
     pub fn changes_since(&self, before: &Self, subject: Subject<'_>) -> Vec<Notification> {
         let mut all = Vec::new();
         if let Some(answer) = self.answer.as_ref().filter(|_| self.answer != before.answer) {
@@ -165,7 +162,7 @@ impl Condition {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::NodeId;
+    use kernel::NodeId;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Converts refusals about who may join, decide or sign to errors of the API.
 
 use crate::text::format_utc;
-use kernel::base::id::ClusterId;
+use kernel::ClusterId;
 use kernel::base::limits::KEY_REPLACEMENTS_DAY;
 use kernel::members::admission::AdmissionError;
 use kernel::members::owner::key::KeyError;
@@ -92,7 +92,6 @@ impl From<ApprovalError> for Problem {
 
 impl Problem {
     /// Converts the kernel's refusal of a proof. `cluster` is the one for which it was checked.
-    #[must_use]
     pub fn of_proof(error: ProofError, kind: &PayloadKind, proof: &Proof, cluster: &ClusterId) -> Self {
         match error {
             ProofError::Type => Self::of(Code::WrongType),

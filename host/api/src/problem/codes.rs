@@ -21,7 +21,6 @@ macro_rules! codes {
             }
 
             /// The code's row in the table.
-            #[must_use]
             pub const fn row(self) -> Row {
                 match self {
                     $(Self::$name => Row { code: $code, status: $status, title: $title, cause: $cause, hint: $hint },)*

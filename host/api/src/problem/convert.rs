@@ -2,11 +2,10 @@
 
 use crate::text::format_utc;
 use kernel::base::format::pluralize;
-use kernel::base::units::Points;
-use kernel::machine::outcome::Rejection;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::PermitError;
+use kernel::{Points, Rejection};
 use wire::GroupError;
 use wire::rejection::{RecordRejection, RejectionCode};
 

@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::Digest;
-use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::approval::Approver;
+use kernel::{Digest, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -37,7 +36,6 @@ pub struct ApproversView {
 
 impl ApproversView {
     /// Reads the approvers from the state.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         let approvers = state.approvers();
         Self {
@@ -63,7 +61,6 @@ pub struct ApprovalsView {
 
 impl ApprovalsView {
     /// The approvals of a policy, which need not be staged; `None` if policies need no approval.
-    #[must_use]
     pub fn of(policy: &Digest, state: &State) -> Option<Self> {
         let approvers = state.approvers()?;
         let keys = || state.policies.get(policy).into_iter().flat_map(PolicyRow::approvals);

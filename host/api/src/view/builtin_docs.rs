@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use config::builtin;
-use kernel::base::id::Digest;
+use kernel::Digest;
 
 use super::Unit;
 

@@ -5,12 +5,8 @@ mod sentences;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::base::id::{Digest, NodeId};
-use kernel::machine::command::AuthMethod;
-use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, PolicyStep};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::{NEUTRAL, PolicyRow};
+use kernel::{AuthMethod, ChangeLogEntry, ChangeSubject, Digest, NodeId, PolicyStep, Settings, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -120,7 +116,6 @@ pub struct ChangeContext {
 
 impl ChangeContext {
     /// Reads the nodes and the policies that the changes name.
-    #[must_use]
     pub fn read(changes: &[ChangeLogEntry], state: &State) -> Self {
         let words = || changes.iter().flat_map(words_of);
         let keys = words().filter_map(key_in).chain(changes.iter().filter_map(|change| change.via));
@@ -142,9 +137,6 @@ impl ChangeContext {
     }
 
     /// Adds the policies that the state has dropped.
-    ///
-    /// # Errors
-    /// The first error of `past_policy`.
     pub fn complete<E>(&mut self, past_policy: impl Fn(Digest) -> Result<Option<PolicyRow>, E>) -> Result<(), E> {
         for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_none()) {
             *row = past_policy(*digest)?;
@@ -210,7 +202,6 @@ fn digest_in(word: &str) -> Option<Digest> {
 
 impl ChangeView {
     /// Converts a change from history or from an event.
-    #[must_use]
     pub fn of(change: &ChangeLogEntry, context: &ChangeContext) -> Self {
         let subject = change.about();
         let Sentence { topic, kind, text } = Sentence::of(subject.as_ref(), change);

@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use kernel::base::id::{NodeId, RoundId, Seat};
 use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::{Endpoint, Host, Service};
-use kernel::machine::state::State;
+use kernel::{NodeId, RoundId, Seat, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::message::{CheckLine, OwnChecks};
@@ -39,7 +38,6 @@ pub struct CheckView {
 
 impl CheckView {
     /// Describes a result. `name` is that of the super, and `reasons` are the texts of the component that checked.
-    #[must_use]
     pub fn of(seat: Seat, name: Option<String>, result: CheckResult, reasons: &[String]) -> Self {
         let CheckResult { verdict, duration_us } = result;
         Self {
@@ -55,14 +53,12 @@ impl CheckView {
     }
 
     /// A sentence for the node's owner; `None` unless the check failed.
-    #[must_use]
     pub fn warning(&self) -> Option<String> {
         let text = self.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
         (self.outcome == CheckOutcome::Failed.name()).then(|| format!("its service failed the check{text}"))
     }
 
     /// Outcome, reason and duration in one line, such as `failed: answered 404 (1.2 ms)`.
-    #[must_use]
     pub fn summary(&self) -> String {
         let text = self.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
         let duration = self.duration_us.map(|us| format!(" ({:.1} ms)", f64::from(us) / 1_000.0)).unwrap_or_default();
@@ -101,7 +97,6 @@ pub struct MemberChecks {
 
 impl MemberChecks {
     /// Describes the results of the supers. `name` returns the name of the super on a seat.
-    #[must_use]
     pub fn of(
         (round, mode, is_excused): (RoundId, CheckMode, bool),
         results: &[(Seat, CheckResult)],
@@ -120,13 +115,11 @@ impl MemberChecks {
     }
 
     /// A member's part of a round that was just settled; `None` if it was not in the queue.
-    #[must_use]
     pub fn latest(node: &NodeId, checked: &CheckedRound, state: &State) -> Option<Self> {
         Some(Self::at(checked.round, &checked.checks, checked.queue.binary_search(node).ok()?, state))
     }
 
     /// The checks of the member at a position of a report. `state` must have the supers and the policies of that round.
-    #[must_use]
     pub fn at(round: RoundId, checks: &CheckReport, at: usize, state: &State) -> Self {
         let policy = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
@@ -135,7 +128,6 @@ impl MemberChecks {
     }
 
     /// The checks that a follower received with its standing after `round`.
-    #[must_use]
     pub fn own(round: RoundId, own: &OwnChecks) -> Self {
         let mode = if own.is_enforced { CheckMode::Enforce } else { CheckMode::Observe };
         Self {
@@ -148,7 +140,6 @@ impl MemberChecks {
     }
 
     /// The first check that has the merged outcome; `None` if no super checked the member.
-    #[must_use]
     pub fn deciding(&self) -> Option<&CheckView> {
         self.supers.iter().find(|check| check.outcome == self.outcome)
     }
@@ -239,7 +230,6 @@ pub enum PoolState {
 
 impl PoolState {
     /// The name in JSON and in the header `Pingward-Pool`.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Current => "current",
@@ -290,7 +280,6 @@ pub struct PoolEntryView {
 
 impl PoolEntryView {
     /// Describes a member's endpoint. `name` may be empty.
-    #[must_use]
     pub fn new(node: &NodeId, name: &str, class: u32, endpoint: &Endpoint) -> Self {
         Self {
             node: node.to_string(),

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::Digest;
 use kernel::base::plain;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::{Description, Slot};
+use kernel::{Digest, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
@@ -70,7 +68,6 @@ impl Difference {
     }
 
     /// The difference of one setting, from its values as text. `before` and `after` have the other settings.
-    #[must_use]
     pub fn of_setting(key: &str, (old, before): (&str, &Settings), (new, after): (&str, &Settings)) -> Self {
         let side = |text, others| {
             let value = settings::value(text);
@@ -82,20 +79,17 @@ impl Difference {
     }
 
     /// The settings that differ, in the order of their table.
-    #[must_use]
     pub fn of_settings(before: &Settings, after: &Settings) -> Vec<Self> {
         let pairs = before.entries().into_iter().zip(after.entries()).filter(|(old, new)| old != new);
         pairs.map(|((key, old), (_, new))| Self::of_setting(key, (&old, before), (&new, after))).collect()
     }
 
     /// What changes if a policy replaces the active one of a slot.
-    #[must_use]
     pub fn to_active(slot: Slot, policy: PolicyParts<'_>, state: &State) -> Vec<Self> {
         Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), state.meta.settings.interval_ms)
     }
 
     /// What changes if `new` replaces `old`. `None` is a slot without a policy.
-    #[must_use]
     pub fn of_policies(old: Option<PolicyParts<'_>>, new: Option<PolicyParts<'_>>, interval_ms: u64) -> Vec<Self> {
         let name = |policy: Option<PolicyParts<'_>>| policy.map(|policy| policy.description.name.clone());
         let is_same_name = name(old) == name(new);
@@ -231,7 +225,6 @@ pub struct ConfigKey {
 
 impl PolicyAbout {
     /// Describes a policy. Rounds are converted with `interval_ms`.
-    #[must_use]
     pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
         let config = Config::of(policy);
         let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();

@@ -16,7 +16,6 @@ pub enum EarningsBy {
 
 impl EarningsBy {
     /// The value of the parameter `by`.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Day => "day",
@@ -42,7 +41,6 @@ pub struct Amounts {
 
 impl Amounts {
     /// Converts the sums of the store.
-    #[must_use]
     pub fn of(sums: &store::Income) -> Self {
         let store::Income { rewards, deductions, penalties, compensations, .. } = *sums;
         let points = [deductions, penalties, compensations].into_iter().fold(rewards, i64::saturating_add);
@@ -79,7 +77,6 @@ pub enum SumStatus {
 
 impl SumStatus {
     /// The name in JSON and CSV.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Exact => "exact",

@@ -2,11 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::RoundId;
-use kernel::machine::outcome::{Move, MoveCause, RoundRecord, SlotRecord};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::round::{Presence, cause};
+use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -71,7 +69,6 @@ pub struct Digests {
 
 impl RoundSummary {
     /// Converts a round from history.
-    #[must_use]
     pub fn of(record: &RoundRecord) -> Self {
         let digest = |slot: Slot| {
             let part = record.slots.iter().find(|part| part.slot == slot);
@@ -163,7 +160,6 @@ pub struct FaultView {
 
 impl RoundView {
     /// Converts a round from history.
-    #[must_use]
     pub fn of(record: &RoundRecord) -> Self {
         let marks = &record.guard_result;
         Self {
@@ -220,7 +216,6 @@ pub struct RoundMember {
 
 impl RoundMember {
     /// The member at a position of the round's columns; `None` if there is none.
-    #[must_use]
     pub fn at(record: &RoundRecord, at: usize, checks: Option<MemberChecks>, state: &State) -> Option<Self> {
         let number = record.members.get(at)?;
         let node = state.numbers.get(number);
@@ -270,7 +265,6 @@ pub struct MoveView {
 
 impl MoveView {
     /// Converts a change from history or from an event.
-    #[must_use]
     pub fn of(moved: &Move, state: &State) -> Self {
         let (by, policy) = match moved.by {
             MoveCause::Policy(digest) => (AutomaticMove::Policy.name(), Some(digest.to_string())),
@@ -317,7 +311,6 @@ pub struct BanView {
 
 impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
-    #[must_use]
     pub fn of(moved: &Move, state: &State) -> Self {
         let began = MoveView::of(moved, state);
         let ban = state.members.get(&current_key(&moved.node, state)).and_then(|member| member.ban(state.meta.settled));

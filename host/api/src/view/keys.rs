@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::NodeId;
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::admission::{KeyStatus, Terms};
+use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -58,7 +57,6 @@ pub struct KeyView {
 
 impl KeyView {
     /// Describes a key; `None` if it has no status.
-    #[must_use]
     pub fn of(key: &NodeId, state: &State) -> Option<Self> {
         let status = state.key_status(key)?;
         let (name, status_name) = (name_of(state, key), Self::status_name(status).into());
@@ -75,7 +73,6 @@ impl KeyView {
     }
 
     /// The value of the field `status`.
-    #[must_use]
     pub const fn status_name(status: &KeyStatus) -> &'static str {
         match status {
             KeyStatus::Admitted(_) => "admitted",
@@ -96,13 +93,11 @@ pub struct Keys {
 }
 
 /// The key that replaced a key; `None` if it was not replaced.
-#[must_use]
 pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
     if let Some(KeyStatus::Replaced { by, .. }) = state.key_status(key) { Some(*by) } else { None }
 }
 
 /// The last of a key's successors, or else the key itself.
-#[must_use]
 pub fn current_key(key: &NodeId, state: &State) -> NodeId {
     // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
     std::iter::successors(Some(*key), |key| successor(key, state)).take(state.wallets.len() + 1).last().unwrap_or(*key)
@@ -119,7 +114,6 @@ pub struct FormerKey {
 
 impl FormerKey {
     /// The earlier keys of a member, oldest first.
-    #[must_use]
     pub fn all_of(member: &Member) -> Vec<Self> {
         member.former_keys().iter().map(|(key, ms)| Self { key: key.to_string(), replaced_ms: *ms }).collect()
     }
@@ -144,7 +138,6 @@ pub struct Ownership {
 
 impl Ownership {
     /// Reads a member's keys from the state.
-    #[must_use]
     pub fn of(node: &NodeId, member: &Member, state: &State) -> Self {
         Self {
             node: node.to_string(),

@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::NodeId;
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::points::ledger::{Account, Wallet};
+use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use store::{AccountLine, signed_points};
 use utoipa::ToSchema;
@@ -31,7 +30,6 @@ pub struct RewardView {
 
 impl RewardView {
     /// Reads a member's points from the state.
-    #[must_use]
     pub fn of(node: &NodeId, member: &Member, shows_addresses: bool) -> Self {
         Self {
             node: node.to_string(),
@@ -73,7 +71,6 @@ pub struct AccountView {
 
 impl AccountView {
     /// The balances of a key; `None` if the cluster does not know the key.
-    #[must_use]
     pub fn of(key: &NodeId, state: &State) -> Option<Self> {
         let (member, wallet) = (state.members.get(key), state.wallets.get(key));
         if member.is_none() && wallet.is_none() {
@@ -98,7 +95,6 @@ impl AccountView {
     }
 
     /// The treasury's balance.
-    #[must_use]
     pub fn treasury(state: &State) -> Self {
         Self {
             key: "treasury".into(),
@@ -150,7 +146,6 @@ pub struct EntryView {
 impl EntryView {
     /// Converts a movement of a key, or of the treasury for `None`. The text of a reward's reason is in the policy's
     /// description.
-    #[must_use]
     pub fn of(item: &AccountLine, key: Option<NodeId>, state: &State) -> Self {
         let is_own = |account| match key {
             Some(key) => account == Account::Earned(key) || account == Account::Wallet(key),

@@ -3,12 +3,10 @@
 use std::borrow::Cow;
 
 use config::Role;
-use kernel::base::id::{NodeId, RoundId};
-use kernel::base::standing::Standing;
-use kernel::machine::state::State;
 use kernel::members::admission::AdmissionError;
 use kernel::members::warning::Warning;
 use kernel::members::{Member, QueueState};
+use kernel::{NodeId, RoundId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::records::NodeInfo;
@@ -68,7 +66,6 @@ pub struct QueueEntry {
 
 impl QueueEntry {
     /// Reads a member's entry from the state.
-    #[must_use]
     pub fn of(position: u64, node: &NodeId, member: &Member, shows_addresses: bool) -> Self {
         Self {
             position,
@@ -171,7 +168,6 @@ fn estimated_ms(round: RoundId, state: &State) -> u64 {
 
 impl NodeView {
     /// Describes a member.
-    #[must_use]
     pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
         let (profile, hot) = (&member.profile, &member.hot);
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
@@ -212,7 +208,6 @@ impl NodeView {
 
 /// When a member last answered a super, ms since 1970; estimated if it has no stream to this one. `None` if it never
 /// answered.
-#[must_use]
 pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &State) -> Option<u64> {
     let round = match member.profile.without_service_since {
         None => member.hot.last_up,
@@ -224,7 +219,6 @@ pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &St
 }
 
 /// Whether a member has a stream to this super, or answered another one in the last settled round.
-#[must_use]
 pub fn is_connected(member: &Member, observation: &NodeObservation) -> bool {
     observation.connected || member.has_answered() && member.hot.last_pinged_by & observation.other_seats != 0
 }
@@ -243,7 +237,6 @@ pub struct OtherNode<'a> {
 }
 
 /// Describes a super, a validator or a bootstrap node.
-#[must_use]
 pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation) -> NodeView {
     let (host, port) = other.address.rsplit_once(':').unwrap_or((other.address, ""));
     let reported = |text: fn(&NodeInfo) -> &str| other.info.map(text).and_then(non_empty);
@@ -371,7 +364,6 @@ pub struct NodeDetail {
 
 impl NodeDetail {
     /// Describes a member.
-    #[must_use]
     pub fn of(
         node: &NodeId,
         member: &Member,
@@ -431,7 +423,6 @@ impl NodeDetail {
     }
 
     /// Describes a super, a validator or a bootstrap node.
-    #[must_use]
     pub fn of_other(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation, state: &State) -> Self {
         Self {
             node: other_view(node, other, observation),

@@ -23,7 +23,6 @@ pub struct OperatorView {
 
 impl OperatorView {
     /// Describes an operator at a time.
-    #[must_use]
     pub fn of(operator: &NamedOperator, now_ms: u64) -> Self {
         Self {
             name: operator.name.clone(),

@@ -2,13 +2,11 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::NodeId;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
+use kernel::{FeatureLevel, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -37,7 +35,6 @@ impl MaintenanceWindow {
     }
 
     /// Converts a window on a node that has no state of the cluster.
-    #[must_use]
     pub fn at(window: Window, now_ms: u64) -> Self {
         Self::new(window, now_ms, (window.start_ms..window.end_ms).contains(&now_ms))
     }
@@ -54,7 +51,6 @@ impl MaintenanceWindow {
     }
 
     /// A member's active window, or else its next one.
-    #[must_use]
     pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
         let windows = || member.windows().iter().copied();
         let active = windows().find(|window| window.is_active(&state.meta, now_ms));
@@ -79,7 +75,6 @@ pub struct MaintenanceView {
 
 impl MaintenanceView {
     /// Describes a member's maintenance at a time.
-    #[must_use]
     pub fn of(node: &NodeId, member: &Member, now_ms: u64, state: &State) -> Self {
         let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(&state.meta, now_ms));
         let quota_ms = state.meta.settings.maintenance_quota_ms();
@@ -107,7 +102,6 @@ pub struct RetirementView {
 
 impl RetirementView {
     /// Converts a retirement.
-    #[must_use]
     pub fn of(retirement: &Retirement) -> Self {
         Self { time_ms: retirement.time_ms, reason: non_empty(&retirement.reason), paid: retirement.paid.0 }
     }
@@ -150,7 +144,6 @@ pub struct ObjectionView {
 
 impl ObjectionView {
     /// Converts an objection.
-    #[must_use]
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
         let contested = objection.contested.as_ref();
         Self {
@@ -202,7 +195,6 @@ pub struct OwnerEvent {
 
 impl OwnerEvent {
     /// Converts an event of the cluster.
-    #[must_use]
     pub fn of(node: &NodeId, time_ms: u64, change: &OwnerChange, state: &State) -> Self {
         let (mut owner, mut next_key, mut former_key, mut payout_address) = (None, None, None, None);
         let (what, window, reason) = match change {

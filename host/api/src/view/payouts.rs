@@ -53,7 +53,6 @@ pub struct PayoutView {
 
 impl PayoutView {
     /// Converts a payout.
-    #[must_use]
     pub fn of(payout: &Payout) -> Self {
         Self {
             name: payout.name.clone(),
@@ -105,7 +104,6 @@ pub struct PayoutPreview {
 
 impl PayoutPreview {
     /// Converts the plan of a payout.
-    #[must_use]
     pub fn of(payout: &Payout, rows: &[PayoutRow]) -> Self {
         let mut largest: Vec<_> = rows.iter().collect();
         largest.sort_by_key(|row| Reverse(row.points));
@@ -161,7 +159,6 @@ pub struct PayoutRowView {
 
 impl PayoutRowView {
     /// Converts a row.
-    #[must_use]
     pub fn of(row: &PayoutRow) -> Self {
         Self {
             node: row.node.to_string(),

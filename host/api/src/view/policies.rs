@@ -2,12 +2,10 @@
 
 use std::borrow::Cow;
 
-use kernel::base::id::{Digest, RoundId};
-use kernel::machine::outcome::RoundRecord;
-use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
+use kernel::{Digest, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -38,7 +36,6 @@ pub struct Slots {
 
 impl Slots {
     /// The policies of one slot.
-    #[must_use]
     pub const fn get(&self, slot: Slot) -> &SlotView {
         match slot {
             Slot::Reward => &self.reward,
@@ -51,13 +48,11 @@ impl Slots {
 
 impl PoliciesView {
     /// The rounds that [`PoliciesView::of`] needs from history: those with faults.
-    #[must_use]
     pub fn rounds(state: &State) -> Vec<RoundId> {
         Slot::ALL.into_iter().flat_map(|slot| state.slot(slot).row.faults.clone()).collect()
     }
 
     /// Reads the policies from the state. `rounds`: the stored rounds with faults.
-    #[must_use]
     pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
         let view = |slot| SlotView::of(slot, state, rounds);
         let [reward, ban, signing, check] = [Slot::Reward, Slot::Ban, Slot::Signing, Slot::Check].map(view);
@@ -160,7 +155,6 @@ pub struct ReplicaView {
 
 impl ReplicaView {
     /// Name and state in one line, for messages.
-    #[must_use]
     pub fn summary(&self) -> String {
         let name = self.name.as_deref().unwrap_or(&self.node);
         self.why.as_ref().map_or_else(|| format!("{name} ({})", self.state), |why| format!("{name} ({why})"))
@@ -168,7 +162,6 @@ impl ReplicaView {
 }
 
 /// The policy's readiness on every super.
-#[must_use]
 pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
     let replica = |seat: &kernel::round::SeatRow| {
         let why = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat).map(|(_, why)| why.clone());
@@ -183,7 +176,6 @@ pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
 }
 
 /// The policy's readiness on every validator; empty except in the signing slot.
-#[must_use]
 pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
     if row.slot != Slot::Signing {
         return Vec::new();

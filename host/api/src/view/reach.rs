@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
 use crate::text::format_utc;
 use kernel::base::format::{format_duration, rounds};
+use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -52,7 +52,6 @@ impl HistoryReach {
     pub const ALERT_CODE: &str = super::AlertCode::HistoryShort.name();
 
     /// The stored rounds and the capacity in one line.
-    #[must_use]
     pub fn text(&self) -> String {
         let count = rounds(self.rounds);
         let stored = match (self.complete, self.since) {
@@ -135,7 +134,7 @@ fn warning(reach: &Reach, shortfall: &Shortfall) -> Alert {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::RoundId;
+    use kernel::RoundId;
 
     use super::*;
 
@@ -159,11 +158,11 @@ mod tests {
     #[test]
     fn a_warning_names_what_is_at_stake_and_a_sufficient_limit() {
         let view = HistoryReach::from(&reach(Shortfall::LimitTooLow(NEEDS.into())));
-        assert_eq!(view.text(), "10 h 0 min, 600 rounds since 2025-11-25 09:55:02Z; the limit holds about 10 h 5 min");
+        assert_eq!(view.text(), "10 h, 600 rounds since 2025-11-25 09:55:02Z; the limit holds about 10 h 5 min");
         let expected = Alert::new(
             "history_short",
             "at the present rate, history.max_bytes holds only about 10 h 5 min of rounds: a payout period needs \
-             35 d 0 h, or its first rounds cannot be audited or explained; a statement needs 10 h 16 min, or owners \
+             35 d, or its first rounds cannot be audited or explained; a statement needs 10 h 16 min, or owners \
              cannot get the latest one",
             "set history.max_bytes = 112742891520 (105 GiB) in this super's config, and restart it",
         );
@@ -173,7 +172,7 @@ mod tests {
     #[test]
     fn a_history_that_refills_says_how_long_that_takes() {
         let warning = HistoryReach::from(&reach(Shortfall::Refilling(NEEDS.into()))).warning.unwrap();
-        assert!(warning.summary.starts_with("history reaches back only 10 h 0 min: a payout period"), "{warning:?}");
+        assert!(warning.summary.starts_with("history reaches back only 10 h: a payout period"), "{warning:?}");
         assert!(warning.hint.contains("is high enough, so this ends in about 34 d 14 h;"), "{warning:?}");
     }
 }

@@ -90,7 +90,6 @@ pub struct SignatureView {
 
 impl CertificateView {
     /// Converts a proof.
-    #[must_use]
     pub fn of(proof: &Proof) -> Self {
         let Certificate { attestation, signatures } = &proof.certificate;
         Self {
@@ -119,7 +118,6 @@ impl CertificateView {
 
 impl RecordView {
     /// Converts a record with its proof.
-    #[must_use]
     pub fn of(sealed: &RecordWithProof) -> Self {
         let record = &sealed.record;
         Self {

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use kernel::State;
 use kernel::base::format::{format_duration, pluralize, rounds};
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past, Uptime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -20,13 +20,11 @@ const PER_CENT: u32 = MILLION / 100;
 
 impl Percent {
     /// The share from 0 to 1.
-    #[must_use]
     pub fn ratio(self) -> f64 {
         f64::from(self.0) / f64::from(MILLION)
     }
 
     /// The text of a chance. It has few digits and is never certain, because it is an estimate.
-    #[must_use]
     pub fn chance_text(self) -> String {
         match self.0 {
             0..1_000 => "under 0.1 %".into(),
@@ -95,7 +93,6 @@ pub struct ReliabilityColumns {
 
 impl ReliabilityColumns {
     /// Reads a member's figures. A retired member has none, because each round would lower its uptime.
-    #[must_use]
     pub fn of(member: &Member, state: &State) -> Self {
         if member.retirement().is_some() {
             return Self::default();
@@ -154,7 +151,6 @@ pub struct ReliabilityView {
 
 impl ReliabilityView {
     /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
-    #[must_use]
     pub fn of(member: &Member, state: &State) -> Self {
         let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
         let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
@@ -175,7 +171,6 @@ impl ReliabilityView {
     }
 
     /// The figures in words, for the node's owner. They mention the forecast only if there is one.
-    #[must_use]
     pub fn sentences(&self) -> Vec<String> {
         let mut sentences: Vec<String> = self.uptime.iter().map(UptimeView::sentence).collect();
         // In a young cluster, several periods are the same.
@@ -232,7 +227,6 @@ pub struct NetworkForecast {
 
 impl NetworkForecast {
     /// Sums up the nodes of the queue.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         let (mut forecasts, mut sums) = (0, [(0_u64, 0); 3]);
         for chances in state.queued().filter_map(|(_, member)| state.forecast(member).ok()) {

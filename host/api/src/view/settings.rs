@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::machine::settings::{SettingKey, Settings};
-use kernel::machine::state::State;
+use kernel::{SettingKey, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -55,7 +54,6 @@ pub struct SettingsNext {
 
 impl SettingsView {
     /// Reads the settings from the state.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         let active = &state.meta.settings;
         let settings = values(active);
@@ -134,7 +132,6 @@ pub struct SettingKeyView {
 
 impl SettingKeys {
     /// The settings of this release.
-    #[must_use]
     pub fn all() -> Self {
         let view = |key: &SettingKey| SettingKeyView {
             name: key.name.into(),

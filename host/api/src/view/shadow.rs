@@ -1,7 +1,7 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
-use kernel::base::id::{Digest, NodeId, RoundId};
 use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
+use kernel::{Digest, NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -145,7 +145,6 @@ pub struct ShadowRound {
 
 impl ShadowView {
     /// Converts a running simulation.
-    #[must_use]
     pub fn from_simulation(simulation: &ShadowStatus) -> Self {
         let name = |node: &NodeId| simulation.names.get(node).map_or("", String::as_str);
         Self {
@@ -158,7 +157,6 @@ impl ShadowView {
     }
 
     /// Converts a dry run.
-    #[must_use]
     pub fn from_dry_run(run: &Shadow) -> Self {
         Self { round: run.settled().0, ..Self::of(run.tally(), run.policy().to_string(), &|node| run.name(node)) }
     }

@@ -60,7 +60,6 @@ pub struct StatementView {
 
 impl HoldingView {
     /// Converts a proof and its statement.
-    #[must_use]
     pub fn of(proof: &HoldingProof, signed: &SignedStatement) -> Self {
         let holding = &proof.holding;
         Self {
@@ -81,7 +80,6 @@ impl HoldingView {
 
 impl StatementView {
     /// Converts a statement.
-    #[must_use]
     pub fn of(SignedStatement { statement, signatures }: &SignedStatement) -> Self {
         let signatures = signatures.iter().map(|(validator, signature)| SignatureView {
             validator: validator.to_string(),

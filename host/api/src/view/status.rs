@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use config::Role;
-use kernel::machine::state::State;
+use kernel::State;
 use kernel::signed::forgery::Forgery;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -200,7 +200,6 @@ pub struct ForgeryView {
 
 impl ForgeryView {
     /// Converts the forgeries of one super.
-    #[must_use]
     pub fn of(forgery: &Forgery, state: &State) -> Self {
         Self {
             node: forgery.via.to_string(),
@@ -307,13 +306,11 @@ pub struct Ready {
 
 impl Check {
     /// A check that a node must pass to be ready. `why` is `None` if it passes.
-    #[must_use]
     pub const fn required(name: &'static str, why: Option<String>) -> Self {
         Self { name, ok: why.is_none(), why, required: true }
     }
 
     /// A check that needs an operator's attention but does not make the node unready.
-    #[must_use]
     pub fn optional(name: &'static str, why: Option<String>) -> Self {
         Self { required: false, ..Self::required(name, why) }
     }

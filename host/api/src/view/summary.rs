@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
-use kernel::machine::state::State;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::round::Presence;
+use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -94,7 +92,6 @@ impl MemberCounts {
     }
 
     /// The counts that are not 0, as one line.
-    #[must_use]
     pub fn text(&self) -> String {
         let Self { total, up, down, unknown, banned, retired, expelled, outdated, left } = *self;
         let others = [

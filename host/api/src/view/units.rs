@@ -34,20 +34,17 @@ const WORDS: [(Unit, &str); 7] = [
 
 impl Unit {
     /// The unit that a key names in its last word, as `ban_rounds` and `round.interval_ms` do.
-    #[must_use]
     pub fn of_key(key: &str) -> Option<Self> {
         let last = key.strip_suffix("_max").unwrap_or(key).rsplit(['.', '_']).next()?;
         WORDS.into_iter().find_map(|(unit, word)| (word == last).then_some(unit))
     }
 
     /// The name in the API.
-    #[must_use]
     pub fn name(self) -> &'static str {
         WORDS.into_iter().find_map(|(unit, word)| (unit == self).then_some(word)).unwrap_or_default()
     }
 
     /// A number of this unit in words. It is never rounded, because two different values must not look the same.
-    #[must_use]
     pub fn readable(self, number: u64, interval_ms: u64) -> String {
         let number = u128::from(number);
         match self {

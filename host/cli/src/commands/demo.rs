@@ -9,8 +9,8 @@ use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
 use config::{PolicySource, json};
+use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 
 use crate::commands::author::check::check_configured_policy;

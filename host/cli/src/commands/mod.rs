@@ -122,7 +122,6 @@ enum Command {
 }
 
 /// Runs the command line and returns the exit code.
-#[must_use]
 pub fn main() -> ExitCode {
     commands::main(&PROGRAM, |cli: Cli| cli.command.run())
 }

@@ -14,13 +14,10 @@ use std::time::Duration;
 
 use api::problem::Problem;
 use config::{Component, PolicySource, Role, builtin, json, nearest};
-use kernel::base::id::NodeId;
 use kernel::checks::filter::Network;
-use kernel::machine::command::{Amount, AuthMethod, Command, Operate, Operation};
-use kernel::machine::outcome::{ClusterEvent, Reply};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
+use kernel::{Amount, AuthMethod, ClusterEvent, Command, NodeId, Operate, Operation, Reply, State};
 use member::DemoNode;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
@@ -401,9 +398,6 @@ impl Cluster {
     }
 
     /// Stops all nodes. The supers stop first, one after the other, so that no follower gets a strike.
-    ///
-    /// # Errors
-    /// A super could not stop cleanly.
     pub async fn stop(self) -> Result<(), Failure> {
         self.network_faults.heal();
         let mut stopped = Ok(());

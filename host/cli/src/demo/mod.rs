@@ -27,10 +27,8 @@ use cluster::Cluster;
 pub use cluster::{default_source, source};
 use config::PolicySource;
 use console::{Commands, ConsoleCommand};
-use kernel::base::id::NodeId;
-use kernel::machine::command::Operation;
-use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;
+use kernel::{ClusterEvent, NodeId, Operation};
 use policy::Compiler;
 use pool::PoolWatch;
 use screen::{Screen, Status};
@@ -76,9 +74,6 @@ pub struct Options {
 const REDRAW: Duration = Duration::from_millis(500);
 
 /// Runs the demo until its time is over, `quit`, or a signal.
-///
-/// # Errors
-/// The cluster cannot start, or a super fails.
 pub async fn run(options: Options) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let end = options.duration.map(|duration| tokio::time::Instant::now() + duration);

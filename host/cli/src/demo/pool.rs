@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::base::id::{NodeId, RoundId};
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckOutcome;
-use kernel::machine::state::State;
+use kernel::{NodeId, RoundId, State};
 
 use super::tally::name;
 use crate::client::printable;
@@ -138,7 +137,7 @@ fn names(state: &State, nodes: &[NodeId], limit: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Seat;
+    use kernel::Seat;
     use kernel::checks::report::{CheckColumns, CheckReport};
     use kernel::checks::result::{HostReason, Verdict};
 

@@ -12,11 +12,12 @@ mod view;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crossterm::event::{self, Event};
 use net::files::TOKEN_FILE;
+use parking_lot::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
 pub use table::Row;
 use terminal::Terminal;
@@ -91,9 +92,9 @@ impl Screen {
             Failure::new(format!("cannot set up the terminal: {error}"), "set TERM=dumb to get plain lines")
         };
         let view = Arc::new(Mutex::new(View::new(status)));
-        lock(&view).add_event(greeting);
+        view.lock().add_event(greeting);
         let log_view = Arc::clone(&view);
-        let terminal = Terminal::open(move |line| lock(&log_view).add_event(line)).map_err(failed)?;
+        let terminal = Terminal::open(move |line| log_view.lock().add_event(line)).map_err(failed)?;
         let full_screen = self.full_screen.insert(FullScreen { view, terminal }).clone();
         let (sender, commands) = mpsc::channel(console::MAX_QUEUED_COMMANDS);
         // Nothing waits for this thread, because a read from a terminal cannot be cancelled.
@@ -123,7 +124,7 @@ impl Screen {
 
     fn print_with(&self, add: fn(&mut View, &str), text: &str) -> Result<(), Failure> {
         let Some(full_screen) = self.active_full_screen() else { return print(&format!("{text}\n")) };
-        add(&mut lock(&full_screen.view), text);
+        add(&mut full_screen.view.lock(), text);
         Ok(())
     }
 
@@ -141,7 +142,7 @@ impl Screen {
     pub fn draw(&self, status: impl FnOnce() -> Status) -> Result<(), Failure> {
         let Some(full_screen) = self.active_full_screen() else { return Ok(()) };
         let status = status();
-        lock(&full_screen.view).status = status;
+        full_screen.view.lock().status = status;
         full_screen.draw()
     }
 }
@@ -157,7 +158,7 @@ impl Drop for Screen {
 impl FullScreen {
     fn draw(&self) -> Result<(), Failure> {
         // The view stays locked, so that an older frame cannot overwrite a newer one.
-        let view = lock(&self.view);
+        let view = self.view.lock();
         self.terminal.draw(layout::frame(&view, terminal::size()))
     }
 
@@ -167,7 +168,7 @@ impl FullScreen {
             let mut lines = Vec::new();
             for event in events {
                 let request = match event {
-                    Event::Key(key) => lock(&self.view).press(key, terminal::size()),
+                    Event::Key(key) => self.view.lock().press(key, terminal::size()),
                     Event::Resize(..) => Some(Request::Repaint),
                     Event::FocusGained | Event::FocusLost | Event::Mouse(_) => None,
                 };
@@ -180,7 +181,7 @@ impl FullScreen {
             }
             // Pasted commands share one answer area, so that no answer replaces an earlier error.
             if !lines.is_empty() {
-                lock(&self.view).start_answer(&lines.join("; "));
+                self.view.lock().start_answer(&lines.join("; "));
             }
             if self.draw().is_err() {
                 return;
@@ -200,9 +201,4 @@ fn read_available_events() -> io::Result<Vec<Event>> {
         events.push(event::read()?);
     }
     Ok(events)
-}
-
-/// Ignores poisoning, because the terminal must be restored after a panic too.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

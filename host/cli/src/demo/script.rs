@@ -4,7 +4,7 @@
 //! The script follows the cluster's decisions, not the clock. Another ban policy or round length changes the time of
 //! its steps, not their order.
 
-use kernel::base::standing::Standing;
+use kernel::Standing;
 
 /// Points that an over-claim requests beyond the earned ones. The resulting penalty is visible, but does not cost all
 /// points.

@@ -1,12 +1,9 @@
 //! Turns events into lines of text, and counts them for the summary.
 
 use api::view::operator_name;
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
-use kernel::machine::outcome::{ClusterEvent, Move, MoveCause, RoundRecord};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
+use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
 
 use crate::client::printable;
 use crate::text::pluralize;
@@ -191,10 +188,7 @@ pub fn name(state: &State, node: &NodeId) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, RoundId};
-    use kernel::base::units::Points;
-    use kernel::machine::command::Amount;
-    use kernel::machine::outcome::Claimed;
+    use kernel::{Amount, Claimed, LogIndex, Points, RoundId};
 
     use super::*;
 

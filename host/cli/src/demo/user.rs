@@ -21,9 +21,6 @@ pub struct User {
 
 impl User {
     /// Creates a user with a new key.
-    ///
-    /// # Errors
-    /// The system provides no random bytes.
     pub fn new() -> Result<Self, Failure> {
         Ok(Self { key: NodeKey::generate().map_err(anyhow::Error::new)?, number: 0 })
     }

@@ -5,8 +5,8 @@ use clap::ValueEnum;
 use commands::failure::Failure;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
+use kernel::Settings;
 use kernel::base::plain;
-use kernel::machine::settings::Settings;
 
 use super::header::{TimeColumn, Unit};
 use super::quote;

@@ -1,7 +1,6 @@
 use api::problem::Code;
 use api::view::{AccountView, GroupStatus, Status};
-use kernel::base::id::ClusterId;
-use kernel::machine::command::Amount;
+use kernel::{Amount, ClusterId};
 use net::keys::NodeKey;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -44,7 +43,7 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
 
 #[test]
 fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
-    let cluster = ClusterId { id: "lab".into(), genesis: kernel::base::id::Genesis([5; 16]) };
+    let cluster = ClusterId { id: "lab".into(), genesis: kernel::Genesis([5; 16]) };
     let to = NodeKey::from_seed(&[1; 32]).id();
     let with = claim_payload(&cluster, 7, 9, Amount::Exactly(3), Some(to));
     let expected =

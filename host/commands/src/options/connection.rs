@@ -21,7 +21,7 @@ use clap::Args;
 use config::{Config, Role};
 use futures_util::future::BoxFuture;
 use http::Method;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -113,7 +113,6 @@ impl ConnectionOptions {
     }
 
     /// The same options, with `./node.toml` if it exists and `--config` is missing.
-    #[must_use]
     pub fn with_default_config(&self) -> Self {
         Self { implied_config: Some(PathBuf::from(DEFAULT_CONFIG)).filter(|file| file.exists()), ..self.clone() }
     }

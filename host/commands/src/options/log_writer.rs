@@ -36,9 +36,6 @@ pub struct LogWriter {
 
 impl LogWriter {
     /// Starts the thread that writes to `log`.
-    ///
-    /// # Errors
-    /// The system cannot start another thread.
     pub fn start(log: impl Write + Send + 'static) -> io::Result<Self> {
         let (entries, queue) = sync_channel(MAX_QUEUED_LINES);
         let dropped = Arc::new(AtomicU64::new(0));

@@ -6,7 +6,7 @@ use api::payload::Payload;
 use api::problem::Code;
 use api::view::{NodeDetail, NodeView, Nodes};
 use clap::Args;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use serde_json::Value;
 
 use super::connection::ConnectionOptions;

@@ -4,8 +4,8 @@
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
-use kernel::base::id::{Digest, IdPrefix, NodeId, ParseIdError};
 use kernel::base::text::trim_copied;
+use kernel::{Digest, IdPrefix, NodeId, ParseIdError};
 
 use crate::client::ApiClient;
 use crate::failure::Failure;

@@ -3,7 +3,7 @@
 use api::view::HistoryLinks;
 use clap::{Args, ValueEnum};
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Parsers for the values of options that several commands have.
 
 use config::{self, PeerAddress, Role};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::limits::{OBJECTION_CHARS, REASON_CHARS};
 use kernel::base::plain;
 use kernel::checks::service::{Service, ServiceError};
@@ -96,9 +96,6 @@ pub fn parse_keyed_address(text: &str) -> Result<KeyedAddress, String> {
 }
 
 /// Parses a time. It must have an offset: a guessed time zone would mean another moment.
-///
-/// # Errors
-/// The text is no such time.
 pub fn time_ms(text: &str) -> Result<u64, &'static str> {
     let time = api::text::parse_time(kernel::base::text::trim_copied(text));
     let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());

@@ -4,8 +4,7 @@ use api::payload::ClaimPayload;
 use api::problem::Code;
 use api::view::{AccountView, NodeView, Paid};
 use clap::Args;
-use kernel::base::id::NodeId;
-use kernel::machine::command::Amount;
+use kernel::{Amount, NodeId};
 use serde_json::{Value, json};
 
 use crate::block_on;

@@ -6,7 +6,7 @@ use api::payload::{KeyReplacementPayload, OwnerPayload};
 use api::problem::Code;
 use api::view::{NodeView, Ownership};
 use clap::{Args, Subcommand};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::keys::NodeKey;
 
 use super::payout_address::SetPayoutAddress;

@@ -4,7 +4,7 @@ use api::request::ObjectionAnswerBody;
 use api::view::{self, NodeDetail, ObjectionView};
 use clap::{Args, Subcommand};
 use http::Method;
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use kernel::members::owner::objection::ObjectionStatus;
 use serde_json::Value;
 

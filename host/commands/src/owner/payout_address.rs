@@ -3,7 +3,7 @@
 use api::payload::PayoutAddressPayload;
 use api::view::{NodeView, Ownership};
 use clap::Args;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::points::address::{AddressError, PayoutAddress};
 use serde_json::{Value, json};
 

@@ -174,11 +174,7 @@ fn days(text: &str) -> Result<u64, String> {
 
 /// Parses a display name, which goes into the request as it is.
 fn display_name(text: &str) -> Result<String, String> {
-    if kernel::base::id::is_name(text) {
-        Ok(text.into())
-    } else {
-        Err("a name has at most 32 of a-z, 0-9 and -".into())
-    }
+    if kernel::is_name(text) { Ok(text.into()) } else { Err("a name has at most 32 of a-z, 0-9 and -".into()) }
 }
 
 /// Parses a field to sort by. The node knows which ones are possible.

@@ -3,7 +3,7 @@
 use api::notify::after_standing;
 use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
 use clap::Args;
-use kernel::machine::outcome::PolicyEventKind;
+use kernel::PolicyEventKind;
 
 use super::checks;
 use super::nodes::{connected_first, nodes_text};
@@ -285,7 +285,7 @@ signing policy  basic 1 sha256:basic",
         json!({ "reward": { "active": null, "scheduled": scheduled(None, "returned") }, "ban": null }),
         "
 reward policy   none, so this slot decides nothing
-scheduled       from round 22 on (in 12 rounds, about 2 min 0 s), because the active policy failed too often: none, so this slot decides nothing
+scheduled       from round 22 on (in 12 rounds, about 2 min), because the active policy failed too often: none, so this slot decides nothing
 ban policy      -
 signing policy  -",
     );

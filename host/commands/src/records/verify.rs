@@ -9,9 +9,9 @@ use api::view::{CertificateView, RecordView, SignatureView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict};
 use kernel::records::record::Record;
+use kernel::{Digest, NodeId, Signature};
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -251,10 +251,10 @@ fn parse_proof(view: &CertificateView) -> Result<Proof, String> {
 #[cfg(test)]
 mod tests {
     use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE};
-    use kernel::base::id::{ClusterId, Genesis, LogIndex};
     use kernel::records::certificate::leaves;
     use kernel::records::sealed_batch::SealedBatch;
     use kernel::records::tree;
+    use kernel::{ClusterId, Genesis, LogIndex};
 
     use super::*;
 

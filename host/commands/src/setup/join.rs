@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use api::notify::node_page;
+use api::text::format_utc;
 use clap::Args;
-use api::text::{format_utc};
 use config::{self, Config, Role};
 use follower::role::messages::explain_admission;
-use kernel::base::id::ProtocolVersion;
+use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
 use net::joining::applicant::token_file;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use config::PeerAddress;
 use futures_util::future::select_ok;
-use kernel::base::id::is_name;
+use kernel::is_name;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;

@@ -2,8 +2,7 @@ use api::payload::{ApprovalPayload, ClaimAmount, ClaimPayload, OwnerPayload, Pay
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use kernel::base::envelope::{CLAIM_TYPE, OWNER_TYPE};
-use kernel::base::id::Genesis;
-use kernel::machine::command::Command;
+use kernel::{Command, Genesis};
 use serde_json::json;
 
 use super::request::{create_file, file_text};

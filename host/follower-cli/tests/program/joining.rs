@@ -5,9 +5,7 @@ use std::process::Stdio;
 
 use config::{Config, PeerAddress, Role};
 use follower::Node;
-use kernel::base::id::NodeId;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
+use kernel::{NodeId, Settings, State};
 use net::joining::token::JoinToken;
 use net::keys::NodeKey;
 use node::StartOptions;

@@ -76,15 +76,11 @@ struct Started {
 }
 
 impl HealthRunner {
-    #[must_use]
     pub const fn new(command: CommandLine, time_limit: Duration) -> Self {
         Self { command, time_limit, killed: None }
     }
 
     /// Runs the command once, and returns the number that it printed. No process of its group outlives the run.
-    ///
-    /// # Errors
-    /// [`HealthFailure`].
     pub fn run(&mut self) -> BoxFuture<'_, Result<Option<u64>, HealthFailure>> {
         Box::pin(async move {
             if let Some(killed) = self.killed.take() {

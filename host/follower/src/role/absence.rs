@@ -51,7 +51,6 @@ impl Absence {
     }
 
     /// How long the absence has lasted, if at least a second.
-    #[must_use]
     pub fn duration(&self) -> Option<Duration> {
         self.since.map(|since| since.elapsed()).filter(|lasts| *lasts >= Duration::from_secs(1))
     }
@@ -72,7 +71,6 @@ impl Absence {
     }
 
     /// The difference at the last comparison, ms; `None` if it was at most `CLOCK_TOLERANCE_MS`.
-    #[must_use]
     pub const fn clock_off_ms(&self) -> Option<i64> {
         self.clock_off_ms
     }
@@ -87,13 +85,11 @@ pub struct PauseDetector<'a> {
 
 impl<'a> PauseDetector<'a> {
     /// Call this before a wait that takes at most `within`.
-    #[must_use]
     pub fn before(platform: &'a dyn Platform, within: Duration) -> Self {
         Self { platform, expected_wake: platform.since_boot() + within }
     }
 
     /// How much later than expected the process woke up.
-    #[must_use]
     pub fn delay(&self) -> Duration {
         self.platform.since_boot().saturating_sub(self.expected_wake)
     }

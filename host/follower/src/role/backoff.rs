@@ -36,7 +36,6 @@ impl Default for Backoff {
 
 impl Backoff {
     /// Starts with the limit of the last welcome before a restart, if there was one.
-    #[must_use]
     pub fn new(timing: Option<RoundTiming>) -> Self {
         let cap_ms = timing.map_or(CAP_MS, |timing| timing.backoff_cap_ms.clamp(BACKOFF_MS, REFUSED_WAIT_MS));
         Self { cap_ms, ..Self::default() }
@@ -50,7 +49,6 @@ impl Backoff {
     }
 
     /// The wait after a lost stream: random within the spread, because all other followers lost theirs too.
-    #[must_use]
     pub fn after_loss(&self, rng: &mut Random) -> Duration {
         Duration::from_millis(rng.below(self.spread_ms))
     }
@@ -98,7 +96,7 @@ fn doubled_ms(first_ms: u64, times: u32, max_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{ClusterId, RoundId};
+    use kernel::{ClusterId, RoundId};
 
     use super::*;
 
@@ -179,7 +177,7 @@ mod tests {
 
     #[test]
     fn an_expelled_or_replaced_key_waits_for_minutes() {
-        for error in [AdmissionError::Expelled, AdmissionError::Replaced(kernel::base::id::NodeId([1; 32]))] {
+        for error in [AdmissionError::Expelled, AdmissionError::Replaced(kernel::NodeId([1; 32]))] {
             let refused = RefusalMessage { refusal: HelloRejection::NotAdmitted(error), retry_ms: Some(1_000) };
             assert!(Backoff::default().after_refusal(&refused, &mut Random::new(6)) >= Duration::from_secs(300));
         }

@@ -1,16 +1,17 @@
 //! One link of a follower: dials a super, attaches, and waits after the stream has ended before it dials again.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::announced_policies::KnownPolicies;
 use api::events::EventKind;
 use config::PeerAddress;
 use kernel::base::format::format_duration;
-use kernel::base::id::{ClusterId, Genesis};
 use kernel::members::HelloRejection;
+use kernel::{ClusterId, Genesis};
 use net::dial;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -48,7 +49,7 @@ pub struct SharedState {
 impl SharedState {
     /// For reading the selector. Changes go through [`Self::update_selector`].
     pub fn lock_selector(&self) -> MutexGuard<'_, SuperSelector> {
-        self.selector.lock().unwrap_or_else(PoisonError::into_inner)
+        self.selector.lock()
     }
 
     /// Changes the selector, and publishes its supers.
@@ -69,7 +70,7 @@ impl SharedState {
     /// Stores and publishes the policies that a super sent, and reports what changed.
     pub fn update_policies(&self, received: Policies, interval_ms: u64) {
         // The lock is held until everything is reported, so that changes from another link are reported later.
-        let mut policies = self.policies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut policies = self.policies.lock();
         let changes = policies.update(received, interval_ms);
         self.view.send_modify(|view| view.policies = Some(policies.clone()));
         for change in changes {
@@ -81,7 +82,7 @@ impl SharedState {
     }
 
     pub fn update_absence<T>(&self, change: impl FnOnce(&mut Absence) -> T) -> T {
-        change(&mut self.absence.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.absence.lock())
     }
 
     /// Whether to log now why no super pings this node.

@@ -3,8 +3,8 @@
 use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
 use api::notify::after_standing;
 use api::text::format_utc;
+use kernel::Standing;
 use kernel::base::format::{format_duration, rounds};
-use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
@@ -24,7 +24,6 @@ pub struct Explanation {
 }
 
 /// Explains a refusal and its remedy. `known_file` is the file in which the node stores its cluster.
-#[must_use]
 pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanation {
     let (what, remedy) = match refusal {
         HelloRejection::WrongCluster { ours, ancestors } if !ancestors.is_empty() => (
@@ -93,7 +92,6 @@ pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanat
 }
 
 /// Explains why a key may not be a member, and the remedy.
-#[must_use]
 pub fn explain_admission(error: AdmissionError) -> Explanation {
     const NEW_TOKEN: &str = "ask the operator for an invitation and run `pingward join TOKEN --no-run` in the node's \
                              folder, or send the operator this node's key for `pingward nodes admit`; a running node \
@@ -116,7 +114,6 @@ pub fn explain_admission(error: AdmissionError) -> Explanation {
 
 /// Explains that this machine's clock differs from a super's by `off_ms`, and from the cluster's time by
 /// `cluster_off_ms`; negative: it is behind.
-#[must_use]
 pub fn describe_clock(off_ms: i64, cluster_off_ms: i64) -> String {
     let side = if off_ms < 0 { "behind" } else { "ahead of" };
     let off = format_duration(off_ms.unsigned_abs());
@@ -129,7 +126,6 @@ pub fn describe_clock(off_ms: i64, cluster_off_ms: i64) -> String {
 }
 
 /// Describes a change of standing in one line.
-#[must_use]
 pub fn describe_standing(report: &FollowerStatus) -> String {
     let why = after_standing(report.status.standing.name(), Some(&report.status.reason));
     let earliest_return = match (report.status.until, report.until_ms) {
@@ -147,7 +143,6 @@ pub fn describe_standing(report: &FollowerStatus) -> String {
 }
 
 /// Describes a policy change in one line.
-#[must_use]
 pub fn describe_policy_change(change: &PolicyChange) -> String {
     let PolicyChange { slot, policy, round, kind } = change;
     let rule = policy.as_ref().map_or_else(|| "none, the slot is neutral".into(), policy_text);
@@ -179,11 +174,9 @@ fn or_none(reason: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{Digest, NodeId, RoundId};
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::MemberStatus;
     use kernel::policies::decide::Slot;
     use kernel::round::Presence;
+    use kernel::{Digest, MemberStatus, NodeId, Points, RoundId};
 
     use super::*;
 
@@ -215,12 +208,10 @@ mod tests {
 
     #[test]
     fn the_text_says_whose_clock_is_off_and_by_how_much() {
-        assert!(describe_clock(-3 * 3_600_000, 0).starts_with("this machine's clock is 3 h 0 min behind the super's"));
+        assert!(describe_clock(-3 * 3_600_000, 0).starts_with("this machine's clock is 3 h behind the super's"));
         assert!(!describe_clock(3_600_000, 20).contains("switch on"));
         assert!(describe_clock(3_600_000, 3_600_020).contains("switch on"));
-        assert!(
-            describe_clock(20 * 3_600_000, 0).starts_with("this machine's clock is 20 h 0 min ahead of the super's")
-        );
+        assert!(describe_clock(20 * 3_600_000, 0).starts_with("this machine's clock is 20 h ahead of the super's"));
     }
 
     #[test]
@@ -258,11 +249,11 @@ mod tests {
         for (change, line) in [
             (
                 change(some.clone(), Some(40), scheduled(Some(ScheduledKind::Scheduled), 12)),
-                format!("the ban rule changes from round 40 on (in 12 rounds, about 2 min 0 s): {rule}"),
+                format!("the ban rule changes from round 40 on (in 12 rounds, about 2 min): {rule}"),
             ),
             (
                 change(some.clone(), Some(40), scheduled(Some(ScheduledKind::Emergency), 1)),
-                format!("the ban rule changes in an emergency from round 40 on (in 1 round, about 10.0 s): {rule}"),
+                format!("the ban rule changes in an emergency from round 40 on (in 1 round, about 10 s): {rule}"),
             ),
             (
                 change(None, Some(40), scheduled(Some(ScheduledKind::Returned), 2)),

@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::base::id::{Digest, NodeId};
 use kernel::base::random::Random;
 use kernel::members::HelloRejection;
+use kernel::{Digest, NodeId};
 use net::dial;
 use net::known_peers::KnownPeers;
 use tokio::time::Instant;
@@ -86,7 +86,6 @@ pub struct SuperSelector {
 
 impl SuperSelector {
     /// Starts with the supers that the node knows; the first attempt is due at once.
-    #[must_use]
     pub fn new(me: NodeId, known: &KnownPeers, rng: Random) -> Self {
         let (backoff, due) = (Backoff::new(known.timing()), Instant::now());
         let mut selector =
@@ -125,7 +124,6 @@ impl SuperSelector {
     }
 
     /// Whether there is a known super to which no link has sent a hello.
-    #[must_use]
     pub fn has_others(&self) -> bool {
         self.rows.iter().any(|row| !self.has_reached(row, Stage::HelloSent))
     }
@@ -151,7 +149,6 @@ impl SuperSelector {
     }
 
     /// Whether a dial should go on. Other attempts may have attached the follower meanwhile.
-    #[must_use]
     pub fn is_dial_needed(&self, to: &PeerAddress) -> bool {
         self.rows.iter().any(|row| row.to == *to && self.is_wanted(row, Stage::Attached))
     }
@@ -168,7 +165,6 @@ impl SuperSelector {
 
     /// Whether another link may use the same connection, under another name of the same super. The system then refuses
     /// this one's port.
-    #[must_use]
     pub fn may_have_alias_in_use(&self, to: &PeerAddress) -> bool {
         let key = self.rows.iter().find(|row| row.to == *to).and_then(|row| row.key);
         let in_use = self.rows.iter().filter(|row| row.to != *to && row.stage != Stage::Idle);
@@ -242,7 +238,6 @@ impl SuperSelector {
     }
 
     /// All known supers, in the order in which they are dialled. Of a super's addresses, this shows the attached one.
-    #[must_use]
     pub fn links(&self) -> Vec<KnownSuper> {
         let mut shown: Vec<&DialTarget> = Vec::new();
         for row in &self.rows {

@@ -1,13 +1,11 @@
 //! A follower's stream to a super, from the hello to its end.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::base::format::format_duration;
-use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId};
-use kernel::base::standing::Standing;
 use kernel::round::Presence;
+use kernel::{ClusterId, Genesis, NodeId, RoundId, Standing};
 use net::dial;
 use net::dial::{DialError, SuperConnection};
 use net::joining::token::read_invitation;
@@ -339,11 +337,7 @@ impl SuperStream<'_> {
             return;
         }
         let (at, earned, wallet) = (status.round.0, status.earned.0, status.wallet.0);
-        self.shared
-            .check_log
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .report(status.round, report.checks.as_ref());
+        self.shared.check_log.lock().report(status.round, report.checks.as_ref());
         if status.standing != last_standing {
             let text = messages::describe_standing(&report);
             if status.standing.is_excluded() || status.standing == Standing::Warned {
@@ -353,7 +347,7 @@ impl SuperStream<'_> {
             }
         }
         if let Some(warning) = report.warning.as_ref().filter(|warning| Some(*warning) != last_warning.as_ref()) {
-            tracing::warn!(round = at, "{warning}");
+            tracing::warn!(round = at, "{}", warning.text);
         }
         if status.round != round && at % POINTS_EVERY_ROUNDS == 0 {
             tracing::info!(round = at, standing = %status.standing, earned, wallet, "points");

@@ -28,7 +28,6 @@ pub struct Waits {
 }
 
 impl Waits {
-    #[must_use]
     pub fn of(timing: Option<RoundTiming>) -> Self {
         let RoundTiming { interval_ms, backoff_cap_ms } = timing.unwrap_or(DEFAULT_TIMING);
         // The limit prevents an overflow when a wait is added to an instant.
@@ -37,13 +36,11 @@ impl Waits {
     }
 
     /// Timeout for each step of a dial.
-    #[must_use]
     pub fn dial(self) -> Duration {
         (self.interval / 2).clamp(MIN_DIAL_TIMEOUT, MAX_DIAL_TIMEOUT).min(self.grace / 2)
     }
 
     /// Timeout for the answer to a hello. `has_others`: whether the follower can dial another super instead.
-    #[must_use]
     pub fn welcome(self, has_others: bool) -> Duration {
         let wanted = if has_others { self.dial().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
         wanted.min(self.max_silence())
@@ -51,13 +48,11 @@ impl Waits {
 
     /// Time without a message after which the follower asks whether the super is alive. It waits `until_ping`, the time
     /// within which the super has announced its next ping, but usually between a half and one and a half rounds.
-    #[must_use]
     pub fn before_heartbeat(self, until_ping: Duration) -> Duration {
         until_ping.min(self.max_silence().saturating_sub(self.heartbeat())).max(self.half_round())
     }
 
     /// Time for the super to answer that question: usually three quarters of a round.
-    #[must_use]
     pub fn heartbeat(self) -> Duration {
         self.half_round() * 3 / 2
     }
@@ -69,13 +64,11 @@ impl Waits {
 
     /// Time without a message after which the follower gives up a connection even if it knows no other super. The
     /// super may have restarted or moved, and TCP takes longer to find that out.
-    #[must_use]
     pub fn max_silence(self) -> Duration {
         self.grace * 3 / 4
     }
 
     /// Longest time between two searches for supers that have moved, while no super is attached.
-    #[must_use]
     pub fn search(self) -> Duration {
         self.grace / 4
     }
@@ -83,7 +76,7 @@ impl Waits {
 
 #[cfg(test)]
 mod tests {
-    use kernel::machine::settings::Settings;
+    use kernel::Settings;
     use kernel::round::merge::grace_rounds;
 
     use super::*;

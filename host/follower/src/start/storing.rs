@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::{ClusterId, Genesis, LogIndex};
+use kernel::{ClusterId, Genesis, LogIndex};
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use net::tasks::infallible;

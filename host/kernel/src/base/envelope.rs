@@ -45,7 +45,6 @@ pub const STATEMENT_TYPE: &str = "application/vnd.pingward.statement+cbor";
 pub const DIRECTORY_TYPE: &str = "application/vnd.pingward.directory+json";
 
 /// The pre-authentication encoding of DSSE v1: the bytes that are signed.
-#[must_use]
 pub fn pae(payload_type: &str, payload: &[u8]) -> Vec<u8> {
     let mut bytes = format!("DSSEv1 {} {payload_type} {} ", payload_type.len(), payload.len()).into_bytes();
     bytes.extend_from_slice(payload);
@@ -53,7 +52,6 @@ pub fn pae(payload_type: &str, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Whether the signature over a payload of this type is the signer's. Weak keys never verify.
-#[must_use]
 pub fn verify(signer: &NodeId, payload_type: &str, payload: &[u8], signature: &Signature) -> bool {
     verify_bytes(signer, &pae(payload_type, payload), signature)
 }

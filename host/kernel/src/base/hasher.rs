@@ -20,7 +20,6 @@ impl Hasher {
     }
 
     /// The digest of all bytes.
-    #[must_use]
     pub fn finish(self) -> Digest {
         // A SHA-256 always has 32 bytes.
         Digest(self.0.finish().as_ref().try_into().unwrap_or_default())

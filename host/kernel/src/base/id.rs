@@ -174,9 +174,6 @@ impl NodeId {
     }
 
     /// Checks that the bytes are a point of the curve and not one of small order (`is_weak`).
-    ///
-    /// # Errors
-    /// [`ParseIdError::WeakKey`].
     pub fn checked(bytes: [u8; 32]) -> Result<Self, ParseIdError> {
         match ed25519_dalek::VerifyingKey::from_bytes(&bytes) {
             Ok(key) if !key.is_weak() => Ok(Self(bytes)),
@@ -185,7 +182,6 @@ impl NodeId {
     }
 
     /// The first 8 hex digits, which are shown beside a name.
-    #[must_use]
     pub fn short(&self) -> String {
         self.to_string().chars().take(8).collect()
     }
@@ -206,7 +202,7 @@ impl fmt::Display for NodeId {
 
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4).unwrap_or_default()), f)
     }
 }
 
@@ -219,13 +215,11 @@ byte_order!(Digest);
 
 impl Digest {
     /// The digest of some bytes.
-    #[must_use]
     pub fn of(bytes: &[u8]) -> Self {
         Self::of_parts(&[bytes])
     }
 
     /// The digest of several byte strings, concatenated. Callers add separators if the lengths vary.
-    #[must_use]
     pub fn of_parts(parts: &[&[u8]]) -> Self {
         let mut hasher = Hasher::default();
         for part in parts {
@@ -235,7 +229,6 @@ impl Digest {
     }
 
     /// The identity of a policy: SHA-256 of its component's digest followed by its config's digest.
-    #[must_use]
     pub fn of_policy(component: Self, config: Self) -> Self {
         Self::of_parts(&[&component.0, &config.0])
     }
@@ -257,7 +250,7 @@ impl fmt::Display for Digest {
 
 impl fmt::Debug for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4).unwrap_or_default()), f)
     }
 }
 
@@ -272,7 +265,6 @@ impl IdPrefix {
     pub const MIN_DIGITS: usize = 8;
 
     /// Reads 8 to 64 hex digits, as people copy them. `None` if the text is something else, such as a name.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (digits, _) = copied_digits(text);
         let digits = without_dots(digits).unwrap_or(digits);
@@ -282,20 +274,17 @@ impl IdPrefix {
     }
 
     /// The digits, in lower case.
-    #[must_use]
     pub fn digits(&self) -> &str {
         &self.digits
     }
 
     /// The first and the last key with these digits.
-    #[must_use]
     pub fn keys(&self) -> RangeInclusive<NodeId> {
         let [first, last] = self.bounds();
         NodeId(first)..=NodeId(last)
     }
 
     /// The first and the last digest with these digits.
-    #[must_use]
     pub fn digests(&self) -> RangeInclusive<Digest> {
         let [first, last] = self.bounds();
         Digest(first)..=Digest(last)
@@ -316,7 +305,7 @@ cbor_bytes!(Signature, 64);
 
 impl fmt::Debug for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&hex(self.0.get(..4), f).unwrap_or_default())
+        fmt::Display::fmt(&hex(self.0.get(..4).unwrap_or_default()), f)
     }
 }
 
@@ -369,7 +358,6 @@ impl FromStr for ClusterId {
 
 /// Whether a text may name a node or a cluster: 1 to 32 characters of `[a-z0-9-]`. Names are not unique and never used
 /// as identity.
-#[must_use]
 pub fn is_name(text: &str) -> bool {
     (1..=32).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 }
@@ -420,7 +408,6 @@ number!(
 
 impl RoundId {
     /// The round after this one.
-    #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -432,7 +419,6 @@ impl RoundId {
     }
 
     /// How many rounds this one is after `earlier`; 0 if it is not later.
-    #[must_use]
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }

@@ -13,7 +13,6 @@ use core::fmt::{self, Write as _};
 const ARABIC_LETTER_MARK: char = '\u{61c}';
 
 /// Whether a character is a control character, separates lines, or sets the direction of text.
-#[must_use]
 pub fn changes_layout(c: char) -> bool {
     c.is_control()
         || matches!(c, ARABIC_LETTER_MARK | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -21,7 +20,6 @@ pub fn changes_layout(c: char) -> bool {
 
 /// Whether a character may be in a policy's description and in a message to a follower. This set cannot change, because
 /// other releases check it too. It excludes invisible characters.
-#[must_use]
 pub fn is_allowed_in_protocol(c: char) -> bool {
     let is_invisible = matches!(c, '\u{200b}'..='\u{200d}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
     c == ARABIC_LETTER_MARK || !(changes_layout(c) || is_invisible)
@@ -67,9 +65,6 @@ impl fmt::Display for TextError {
 impl core::error::Error for TextError {}
 
 /// Checks a text that other people will read.
-///
-/// # Errors
-/// The text is too long, or has a character that [`changes_layout`].
 pub fn check(text: &str, max_bytes: usize) -> Result<(), TextError> {
     if text.len() > max_bytes {
         return Err(TextError::TooLong { bytes: text.len(), max_bytes });
@@ -81,9 +76,6 @@ pub fn check(text: &str, max_bytes: usize) -> Result<(), TextError> {
 }
 
 /// Like [`check`], for a text that people type. Its limit is the same in all scripts.
-///
-/// # Errors
-/// As [`check`].
 pub fn check_chars(text: &str, max_chars: usize) -> Result<(), TextError> {
     match text.chars().count() {
         chars if chars > max_chars => Err(TextError::TooManyCharacters { chars, max_chars }),
@@ -93,14 +85,12 @@ pub fn check_chars(text: &str, max_chars: usize) -> Result<(), TextError> {
 
 /// The text in one line. Line breaks and tabs become spaces, and other characters that change the layout are written as
 /// `\u001b`.
-#[must_use]
 pub fn line(text: &str) -> Cow<'_, str> {
     filter(text, |c| matches!(c, '\n' | '\r' | '\t').then_some(' '))
 }
 
 /// Like [`line()`], but for a whole output, whose line breaks and tabs stay. JSON and TOML keep their meaning, because
 /// both read the escapes.
-#[must_use]
 pub fn lines(text: &str) -> Cow<'_, str> {
     filter(text, |c| matches!(c, '\n' | '\t').then_some(c))
 }
@@ -121,7 +111,6 @@ fn filter(text: &str, replacement: impl Fn(char) -> Option<char>) -> Cow<'_, str
 }
 
 /// The [`line()`] of a text. If that has more than `max_bytes`, it is cut there, and `…` follows.
-#[must_use]
 pub fn shortened(text: &str, max_bytes: usize) -> String {
     let (start, rest) = text.split_at(text.floor_char_boundary(max_bytes));
     let start = line(start);
@@ -134,20 +123,17 @@ pub fn shortened(text: &str, max_bytes: usize) -> String {
 /// The [`line()`] of a text that cannot mention a channel or disguise a link. Chats have no common way to escape their
 /// markup, so it becomes full-width characters. `&` is among them, because some chats decode `&#64;` before they look
 /// for mentions.
-#[must_use]
 pub fn for_chat(text: &str) -> String {
     line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
 }
 
 /// The [`line()`] of a text that spreadsheet programs show as it is. They would run a text that begins like a formula.
-#[must_use]
 pub fn for_spreadsheet(text: &str) -> String {
     let text = line(text);
     if text.trim_start().starts_with(['=', '+', '-', '@']) { format!("'{text}") } else { text.into_owned() }
 }
 
 /// The [`line()`] of a text, as content of HTML or as an attribute in double quotes.
-#[must_use]
 pub fn for_html(text: &str) -> String {
     line(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -7,7 +7,6 @@ pub struct Random(u64);
 
 impl Random {
     /// Starts from a seed. Adjacent seeds give unrelated numbers.
-    #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -35,7 +34,6 @@ impl Random {
 }
 
 /// Mixes all bits of a number.
-#[must_use]
 pub const fn mix(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

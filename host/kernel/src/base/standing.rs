@@ -32,13 +32,11 @@ crate::named_enum! {
 
 impl Standing {
     /// The code in the policies' column.
-    #[must_use]
     pub const fn code(self) -> u8 {
         self as u8
     }
 
     /// The standing that a ban policy's code asks for; `None` for probation and unknown codes.
-    #[must_use]
     pub const fn from_policy(code: u8) -> Option<Self> {
         match code {
             0 => Some(Self::Good),
@@ -50,19 +48,16 @@ impl Standing {
     }
 
     /// Good, warned and probation are paid. A member that ends a round suspended or banned gets nothing for it.
-    #[must_use]
     pub const fn is_paid(self) -> bool {
         matches!(self, Self::Good | Self::Warned | Self::Probation)
     }
 
     /// Suspended or banned. The guardrails limit how many members a policy excludes in this way.
-    #[must_use]
     pub const fn is_excluded(self) -> bool {
         !self.is_paid()
     }
 
     /// Whether this standing is worse for the member. Probation is as good as good standing.
-    #[must_use]
     pub fn is_worse_than(self, other: Self) -> bool {
         let rank = |standing| if standing == Self::Probation { Self::Good } else { standing };
         rank(self) > rank(other)

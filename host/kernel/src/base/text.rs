@@ -29,7 +29,6 @@ pub enum DecodeError {
 
 impl DecodeError {
     /// How to fix it.
-    #[must_use]
     pub const fn hint(&self) -> &'static str {
         match self {
             Self::NotUtf8 { .. } | Self::BrokenUtf16 | Self::ZeroBytes => "save it as UTF-8",
@@ -69,9 +68,6 @@ const OTHER_FORMATS: [(&[u8], DecodeError); 8] = [
 ];
 
 /// Reads text in UTF-8, or in UTF-16 with a byte-order mark, as PowerShell writes it. The mark is left out.
-///
-/// # Errors
-/// [`DecodeError`], whose hint says how to fix it.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     if let Some((_, error)) = OTHER_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
         return Err(*error);
@@ -153,7 +149,6 @@ impl Lookalike {
     }
 
     /// How to fix it.
-    #[must_use]
     pub const fn hint(&self) -> &'static str {
         match self.kind {
             Kind::Space => "replace it with a normal space",
@@ -179,7 +174,6 @@ impl fmt::Display for Lookalike {
 }
 
 /// Removes what people copy along with a key, a digest or a name: spaces, line ends, quotes and commas around it.
-#[must_use]
 pub fn trim_copied(text: &str) -> &str {
     text.trim_matches(|c: char| {
         c.is_whitespace() || "\"'`,".contains(c) || Kind::of(c).is_some_and(|kind| kind != Kind::Dash)
@@ -188,7 +182,6 @@ pub fn trim_copied(text: &str) -> &str {
 
 /// Finds the first lookalike outside of quotes in the line that contains the byte `at`. TOML and JSON allow such
 /// characters only within quotes, so it is the cause if the line cannot be parsed.
-#[must_use]
 pub fn lookalike_in_line(text: &str, at: usize) -> Option<Lookalike> {
     let before = text.as_bytes().get(..at).unwrap_or(text.as_bytes());
     let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);

@@ -43,13 +43,11 @@ impl BasisPoints {
     pub const WHOLE: u32 = 10_000;
 
     /// Computes this share of `whole`, rounded down.
-    #[must_use]
     pub const fn of(self, whole: u64) -> u64 {
         (whole as u128 * self.0 as u128 / Self::WHOLE as u128) as u64
     }
 
     /// Whether `part` is at least this share of `whole`. Exact, without division.
-    #[must_use]
     pub const fn reached_by(self, part: u64, whole: u64) -> bool {
         part as u128 * Self::WHOLE as u128 >= whole as u128 * self.0 as u128
     }

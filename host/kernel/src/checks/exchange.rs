@@ -45,7 +45,6 @@ crate::named_enum! {
 
 impl Transport {
     /// Whether requests have a method, a path and headers.
-    #[must_use]
     pub const fn is_http(self) -> bool {
         matches!(self, Self::Http | Self::Https)
     }
@@ -107,7 +106,6 @@ pub struct Reply {
 
 impl Reply {
     /// Size of its headers and body, bytes.
-    #[must_use]
     pub fn bytes(&self) -> usize {
         header_bytes(&self.headers) + self.body.len()
     }
@@ -118,7 +116,6 @@ fn header_bytes(headers: &[(String, String)]) -> usize {
 }
 
 /// Calls `prepare` with at most [`BATCH_CHECKS`] seeds, and checks that the host can send every request.
-#[must_use]
 pub fn prepare(check: &dyn Policy, config: &str, now_ms: u64, seeds: &[Seed]) -> Evaluation<Vec<Request>> {
     let run = check.prepare_checks(config, now_ms, seeds);
     let result = run.result.and_then(|requests| {
@@ -133,7 +130,6 @@ pub fn prepare(check: &dyn Policy, config: &str, now_ms: u64, seeds: &[Seed]) ->
 }
 
 /// Calls `judge` once, with at most [`BATCH_CHECKS`] replies and [`BATCH_BYTES`], and checks the verdicts.
-#[must_use]
 pub fn judge(check: &dyn Policy, config: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
     let run = check.judge_replies(config, replies);
     let result = run.result.and_then(|verdicts| {
@@ -156,7 +152,6 @@ pub struct Judged {
 
 /// Like [`judge`], but after a fault it judges each reply alone, so that one member's reply cannot void the checks of
 /// others. It stops repeating when `has_time` returns false.
-#[must_use]
 pub fn judge_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_time: impl FnMut() -> bool) -> Judged {
     let run = judge(check, config, replies);
     let mut judged = Judged { log: run.log, ..Judged::default() };

@@ -8,9 +8,8 @@ use alloc::vec::Vec;
 
 use super::CheckMode;
 use super::service::Endpoint;
-use crate::base::id::NodeId;
-use crate::machine::state::State;
 use crate::members::{Member, QueueState};
+use crate::{NodeId, State};
 
 /// A member in the pool.
 #[derive(Clone, Debug)]
@@ -23,7 +22,6 @@ pub struct PoolEntry<'a> {
 impl State {
     /// The members that were up and passed in the last trusted round that could observe them, in order of key. Left out are
     /// those that are suspended, leaving, or in maintenance now or in the next round. Empty while checks are off.
-    #[must_use]
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
         if self.check_mode() == CheckMode::Off {
             return Vec::new();

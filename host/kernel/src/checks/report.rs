@@ -19,11 +19,10 @@ use minicbor::{Decode, Encode};
 
 use super::CheckMode;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use crate::base::id::{Digest, NodeId, RoundId, Seat};
-use crate::machine::state::State;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::merge::bit;
 use crate::round::{Bits, PartialReport, Presence, Report, fact, rtt_code, rtt_us};
+use crate::{Digest, NodeId, RoundId, Seat, State};
 
 /// Most trusted rounds in which a member's failures are excused until it passes again: those at both ends of an outage.
 pub const EXCUSED_ROUNDS: u8 = 2;
@@ -47,13 +46,11 @@ pub struct CheckColumns {
 
 impl CheckColumns {
     /// Columns for `len` members without results.
-    #[must_use]
     pub fn unchecked(len: usize) -> Self {
         Self { outcomes: vec![UNCHECKED; len], reasons: vec![0; len], values: vec![0; len], durations: vec![0; len] }
     }
 
     /// The result of the member at a position; `None` if it was not checked.
-    #[must_use]
     pub fn get(&self, at: usize) -> Option<CheckResult> {
         let outcome = CheckOutcome::from_code(*self.outcomes.get(at)?)?;
         let verdict = Verdict { outcome, reason: *self.reasons.get(at)?, value: *self.values.get(at)? };
@@ -247,7 +244,6 @@ impl CheckReport {
     }
 
     /// The result of the super on a seat for the member at a position.
-    #[must_use]
     pub fn result_of(&self, seat: Seat, at: usize) -> Option<CheckResult> {
         self.seats.iter().find(|(other, _)| *other == seat)?.1.get(at)
     }
@@ -259,12 +255,10 @@ impl CheckReport {
     }
 
     /// The merged outcome for the member at a position.
-    #[must_use]
     pub fn outcome(&self, at: usize) -> CheckOutcome {
         CheckOutcome::merge(self.by_seat(at).map(|(_, result)| result.verdict.outcome))
     }
 
-    #[must_use]
     pub fn counts(&self) -> CheckCounts {
         let mut counts = CheckCounts { mode: self.mode, ..CheckCounts::default() };
         for at in 0..self.confirmed.len() {
@@ -279,7 +273,6 @@ impl CheckReport {
 
     /// The merged result: of the supers' results with the merged outcome, the one with the median value, or the lower of
     /// the two in the middle. `None` if no super checked the member.
-    #[must_use]
     pub fn result(&self, at: usize) -> Option<CheckResult> {
         let outcome = self.outcome(at);
         let results = self.by_seat(at).map(|(_, result)| result);
@@ -289,7 +282,6 @@ impl CheckReport {
     }
 
     /// The same report for another queue of `len` members. `source` maps a position in that queue to one in this report.
-    #[must_use]
     pub fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
         let select = |columns: &CheckColumns| CheckColumns::collect(len, |at| columns.get(source(at)?));
         let [confirmed, excused] = [&self.confirmed, &self.excused].map(|bits| {

@@ -26,7 +26,6 @@ crate::named_enum! {
 
 impl CheckOutcome {
     /// The code in the WIT and in columns: the same as that of the matching presence.
-    #[must_use]
     pub const fn code(self) -> u8 {
         match self {
             Self::Failed => presence::DOWN,
@@ -35,7 +34,6 @@ impl CheckOutcome {
         }
     }
 
-    #[must_use]
     pub const fn from_code(code: u8) -> Option<Self> {
         match code {
             presence::DOWN => Some(Self::Failed),
@@ -46,7 +44,6 @@ impl CheckOutcome {
     }
 
     /// The outcome for a member from those of the supers that checked it.
-    #[must_use]
     pub fn merge(outcomes: impl IntoIterator<Item = Self>) -> Self {
         let priority = |outcome: &Self| match outcome {
             Self::Failed => 0,
@@ -79,7 +76,6 @@ pub struct Verdict {
 impl Verdict {
     /// The reason with the value, such as `3 days behind, limit 6 h`; empty if there is no reason. `reasons` are the texts
     /// of the component.
-    #[must_use]
     pub fn text(&self, reasons: &[String]) -> String {
         let own = || reasons.get(usize::from(self.reason).checked_sub(1)?).map(String::as_str);
         let Some(template) = HostReason::from_code(self.reason).map(HostReason::template).or_else(own) else {
@@ -141,19 +137,16 @@ macro_rules! host_reasons {
         impl HostReason {
             pub const ALL: &[Self] = &[$(Self::$case,)*];
 
-            #[must_use]
             pub const fn code(self) -> u16 {
                 match self { $(Self::$case => $code,)* }
             }
 
             /// The name in metrics and the API.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$case => $name,)* }
             }
 
             /// Failed if the member is responsible, and unknown if the super or its operator is.
-            #[must_use]
             pub const fn outcome(self) -> CheckOutcome {
                 match self { $(Self::$case => CheckOutcome::$outcome,)* }
             }
@@ -190,13 +183,11 @@ host_reasons! {
 }
 
 impl HostReason {
-    #[must_use]
     pub fn from_code(code: u16) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.code() == code)
     }
 
     /// The verdict with a value: the port for `PortNotAllowed` and `Refused`, the limit in µs for `Timeout`.
-    #[must_use]
     pub const fn with(self, value: i64) -> Verdict {
         Verdict { outcome: self.outcome(), reason: self.code(), value }
     }

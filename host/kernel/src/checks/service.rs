@@ -7,13 +7,9 @@ use core::net::{IpAddr, SocketAddr};
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{NodeId, RoundId};
-use crate::machine::command::Ip;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State};
 
 /// Longest path prefix, bytes.
 pub const PATH_BYTES: usize = 128;
@@ -60,9 +56,6 @@ impl core::error::Error for ServiceError {}
 
 impl Service {
     /// Reads the parts as people write them: the path with or without slashes at its ends, the name in any case.
-    ///
-    /// # Errors
-    /// The part that is invalid.
     pub fn new(port: u16, path: &str, name: &str) -> Result<Self, ServiceError> {
         let path = match path.trim_matches('/') {
             "" => String::new(),
@@ -73,9 +66,6 @@ impl Service {
     }
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
-    ///
-    /// # Errors
-    /// The part that is invalid.
     pub fn check(&self) -> Result<(), ServiceError> {
         let is_segment = |segment: &str| {
             !matches!(segment, "" | "." | "..")
@@ -141,9 +131,6 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Reads `HOST:PORT` or `HOST:PORT/PATH`. `name` is that of the [`Service`], and may be empty.
-    ///
-    /// # Errors
-    /// The part that is invalid.
     pub fn parse(text: &str, name: &str) -> Result<Self, ServiceError> {
         let (address, path) = text.split_once('/').unwrap_or((text, ""));
         let (host, port) = address.rsplit_once(':').filter(|_| !text.contains("://")).ok_or(ServiceError::Endpoint)?;
@@ -169,13 +156,11 @@ impl Endpoint {
     }
 
     /// `host:port`.
-    #[must_use]
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.service.port)
     }
 
     /// The name for the header `Host` and for TLS; `None` if there is only an address.
-    #[must_use]
     pub fn server_name(&self) -> Option<&str> {
         match (self.service.name.as_str(), &self.host) {
             ("", Host::Name(name)) => Some(name),
@@ -216,7 +201,6 @@ pub struct ServiceData {
 
 impl Profile {
     /// The endpoint that the pool publishes: the approved one, or the declared service at the address of the last hello.
-    #[must_use]
     pub fn endpoint(&self) -> Option<Endpoint> {
         let data = self.service.as_deref()?;
         let declared = || Some(Endpoint { host: Host::Ip(self.ip), service: data.declared.clone()? });
@@ -224,7 +208,6 @@ impl Profile {
     }
 
     /// The service of its last hello.
-    #[must_use]
     pub fn declared_service(&self) -> Option<&Service> {
         self.service.as_deref()?.declared.as_ref()
     }
@@ -234,7 +217,6 @@ impl Profile {
     }
 
     /// The endpoint that an operator approved.
-    #[must_use]
     pub fn approved_endpoint(&self) -> Option<&Endpoint> {
         self.service.as_deref()?.approved.as_ref()
     }
@@ -291,7 +273,6 @@ impl State {
 
     /// Whether a connected member must join again, because the state lacks the service that it has declared. That is so if
     /// it connected before the cluster had feature level 5.
-    #[must_use]
     pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
         let is_missing = |member: &Member| {
             matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)

@@ -6,10 +6,9 @@ use alloc::vec::Vec;
 use super::report::{CheckReport, CheckedRound, EXCUSED_ROUNDS};
 use super::result::CheckOutcome;
 use super::service::ServiceData;
-use crate::machine::outcome::{ClusterEvent, RoundRecord, SlotRecord};
-use crate::machine::state::{Effects, Mode, State};
 use crate::policies::decide::{Fault, Slot};
 use crate::round::{Presence, Report, fact};
+use crate::{ClusterEvent, Effects, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the queue changes.

@@ -8,9 +8,8 @@ use core::net::IpAddr;
 
 use super::result::{HostReason, Verdict};
 use super::service::{Endpoint, Host, Service};
-use crate::base::id::NodeId;
-use crate::machine::state::State;
 use crate::members::{ABSENCE_COUNTED, Member};
+use crate::{NodeId, State};
 
 /// The endpoint of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +36,6 @@ struct KnownService {
 }
 
 impl Targets {
-    #[must_use]
     pub fn of(state: &State, queue: &[NodeId]) -> Self {
         let (mut services, mut claims) = (Vec::with_capacity(queue.len()), Vec::new());
         for (position, member) in queue.iter().map(|node| state.members.get(node)).enumerate() {

@@ -8,17 +8,15 @@ use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use super::service::{Endpoint, Service};
 use super::target::Targets;
 use super::walk::CheckWalk;
-use crate::base::id::{RoundId, Seat};
-use crate::base::standing::Standing;
-use crate::machine::command::{Command, Ip, Join, Leave, Operation, SettingChange};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Outcome, Rejection, RowWrite};
-use crate::machine::settings::Settings;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward, Slot};
 use crate::round::fixture::{self, partial_from, presence_letters};
 use crate::round::{OpenRound, PartialReport, Presence, Report, cause, fact, merge};
 use crate::scripts::world::{SimulatedRound, World, name, node, policy};
+use crate::{
+    Command, FeatureLevel, Ip, Join, Leave, Operation, Outcome, Rejection, RoundId, RowWrite, Seat, SettingChange,
+    Settings, Standing,
+};
 
 mod calls;
 mod merging;

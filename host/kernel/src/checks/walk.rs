@@ -28,11 +28,10 @@ use super::report::{CheckColumns, PartialChecks};
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use super::target::{Target, Targets};
 use crate::base::hasher::Hasher;
-use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::VOID_LAG_DIVISOR;
-use crate::machine::state::State;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::{OpenRound, draw};
+use crate::{Digest, NodeId, RoundId, State};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
@@ -53,7 +52,6 @@ pub struct CheckPlan {
 
 impl State {
     /// The plan for a round that is not settled yet; `None` if checks are off or the slot has no component in that round.
-    #[must_use]
     pub fn check_plan(&self, round: RoundId) -> Option<CheckPlan> {
         let (meta, slot) = (&self.meta, &self.slot(Slot::Check).row);
         let next = meta.settings_next.as_ref().filter(|(from, _)| *from <= round);
@@ -85,7 +83,6 @@ pub struct DueCheck {
 }
 
 /// The seed of a member's request: the SHA-256 of `pingward check`, the secret and the member's key.
-#[must_use]
 pub fn seed(secret: &[u8; 16], node: &NodeId) -> Seed {
     let mut hasher = Hasher::default();
     hasher.update(b"pingward check");
@@ -118,7 +115,6 @@ pub struct CheckWalk {
 
 impl CheckWalk {
     /// Creates the schedule. `secret` is that of the round's walk, and `targets` are those of `queue`.
-    #[must_use]
     pub fn new(
         plan: CheckPlan,
         open: &OpenRound,
@@ -155,7 +151,6 @@ impl CheckWalk {
         }
     }
 
-    #[must_use]
     pub const fn plan(&self) -> &CheckPlan {
         &self.plan
     }
@@ -193,13 +188,11 @@ impl CheckWalk {
     }
 
     /// When [`CheckWalk::tick`] must be called next, µs.
-    #[must_use]
     pub const fn next_due_us(&self) -> u64 {
         self.due_us
     }
 
     /// When the round's interval ends, µs. Results are of no use after that.
-    #[must_use]
     pub const fn end_us(&self) -> u64 {
         self.end_us
     }
@@ -242,14 +235,12 @@ impl CheckWalk {
     }
 
     /// Whether every check has a result, or the interval has ended.
-    #[must_use]
     pub fn is_over(&self, now_us: u64) -> bool {
         self.next == self.schedule.len() && self.running == 0 || now_us >= self.end_us
     }
 
     /// The results for the partial report. Checks that began and have no result are void. So are those that never began,
     /// if `is_connected` says that the member has a stream to this super.
-    #[must_use]
     pub fn finish(mut self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) -> PartialChecks {
         // This notes a delay that lasts until now.
         let late = self.tick(now_us);

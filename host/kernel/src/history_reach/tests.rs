@@ -1,10 +1,8 @@
 use super::*;
-use crate::base::id::LogIndex;
-use crate::machine::command::Operation;
-use crate::machine::outcome::Reply;
 use crate::points::payout::tests::with_address;
 use crate::signed::tests::id;
 use crate::time::Rewind;
+use crate::{LogIndex, Operation, Reply};
 
 const DAY_MS: u64 = 86_400_000;
 /// Rounds of a day.

@@ -4,15 +4,13 @@ use alloc::vec::Vec;
 
 use minicbor::Encode;
 
-use crate::base::id::Digest;
-use crate::machine::state::State;
 use crate::policies::SlotRow;
 use crate::policies::decide::Slot;
+use crate::{Digest, State};
 
 impl State {
     /// The replicated state in a fixed order, a few hundred bytes per member. Components are represented by their
     /// digests, batches of records by their numbers and roots. Derived state is left out.
-    #[must_use]
     pub fn canonical_bytes(&self) -> Vec<u8> {
         fn add<T: Encode<()>>(bytes: &mut Vec<u8>, value: &T) {
             // Encoding into memory does not fail.
@@ -64,7 +62,6 @@ impl State {
     }
 
     /// SHA-256 over [`State::canonical_bytes`]: the same on every replica after the same entry.
-    #[must_use]
     pub fn digest(&self) -> Digest {
         Digest::of(&self.canonical_bytes())
     }
@@ -72,11 +69,9 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use crate::base::units::Points;
-    use crate::machine::outcome::RowWrite;
-    use crate::machine::settings::Settings;
     use crate::points::ledger::Wallet;
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Points, RowWrite, Settings};
 
     #[test]
     fn the_digest_is_equal_after_equal_commands_and_changes_with_the_state() {

@@ -9,10 +9,7 @@ use core::net::IpAddr;
 use minicbor::{Decode, Encode};
 
 use crate::base::cbor::impl_codec;
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, ProtocolVersion, Term};
 use crate::checks::service::Service;
-use crate::machine::features::FeatureLevel;
-use crate::machine::settings::Settings;
 use crate::members::owner::OwnerRequest;
 use crate::points::statement::SealStatement;
 use crate::policies::approval::Approval;
@@ -20,6 +17,7 @@ use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
 use crate::time::AdjustTime;
+use crate::{ClusterId, Digest, FeatureLevel, LogIndex, NodeId, ProtocolVersion, Settings, Term};
 
 mod operate;
 mod properties;
@@ -175,7 +173,6 @@ pub struct CreateCluster {
 /// A super of the group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Super {
-    /// Its key.
     #[n(0)]
     pub node: NodeId,
     /// Its display name.
@@ -188,7 +185,6 @@ pub struct Super {
 
 impl Super {
     /// Its name, or its key if it has no name.
-    #[must_use]
     pub fn display_name(&self) -> String {
         if self.name.is_empty() { alloc::format!("{}", self.node) } else { self.name.clone() }
     }

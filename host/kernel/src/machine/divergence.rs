@@ -17,11 +17,9 @@ use alloc::vec::Vec;
 use minicbor::Decode;
 
 use crate::base::hasher::Hasher;
-use crate::base::id::{Digest, NodeId, RoundId};
-use crate::machine::command::Command;
-use crate::machine::state::State;
 use crate::operator::properties::InDispute;
 use crate::round::{OpenRound, SignedPartialReport, merge};
+use crate::{Command, Digest, NodeId, RoundId, State};
 
 /// A report refers to one of the last two settlements, because at most two rounds are open.
 const STORED_DIGESTS: usize = 2;
@@ -67,7 +65,6 @@ struct ReportedState {
 
 impl StateCheck {
     /// Starts with a state that was loaded, or received as a snapshot.
-    #[must_use]
     pub fn new(state: &State) -> Self {
         let mut check = Self::default();
         check.note_settlement(state);
@@ -87,7 +84,6 @@ impl StateCheck {
 
     /// The settlement after which a majority has another state than this super; `None` if the reports prove no such
     /// difference. Call this with the reports of a committed settlement, before it is applied.
-    #[must_use]
     pub fn outvoted_after(&self, state: &State, reports: &[SignedPartialReport]) -> Option<RoundId> {
         match self.compare(state, reports) {
             Comparison::Outvoted { round } => Some(round),
@@ -107,20 +103,17 @@ impl StateCheck {
     }
 
     /// Whether a dispute is open.
-    #[must_use]
     pub fn is_disputed(&self) -> bool {
         !self.opponents.is_empty()
     }
 
     /// Whether a leader may put a command into the log.
-    #[must_use]
     pub fn allows(&self, command: &Command) -> bool {
         !self.is_disputed() || command.in_dispute() == InDispute::Allowed
     }
 
     /// Whether a leader may send its state to another super. In a dispute, the copy would count as a second witness and
     /// could outvote the right state. An operator who removes the opponents from the `voters` has decided the dispute.
-    #[must_use]
     pub fn allows_snapshot(&self, voters: &BTreeSet<NodeId>) -> bool {
         self.opponents.is_disjoint(voters)
     }

@@ -3,7 +3,7 @@
 //! All replicas must derive the same state from the same log. This includes supers of two releases that run together,
 //! and old entries that are replayed from history. So a release that changes `apply` keeps the old behaviour for lower
 //! levels. Every super reports the highest level that it supports; the leader raises the cluster's level with
-//! [`Command::RaiseLevel`](crate::machine::command::Command::RaiseLevel) once all supers support it. A level never
+//! [`Command::RaiseLevel`](crate::Command::RaiseLevel) once all supers support it. A level never
 //! falls.
 //!
 //! | level | what changed |
@@ -88,9 +88,8 @@ use core::fmt;
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
+use crate::{ChangeLogEntry, ChangeSubject, Effects, Rejection, Reply, State};
 
 /// A feature level. Rows and commands from before feature levels existed have level 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -145,7 +144,6 @@ impl<'b, C> Decode<'b, C> for FeatureLevel {
 impl Slot {
     /// The feature level from which all supers know the slot. Below it, no command may name the slot: a super of an earlier
     /// release could not decode that command.
-    #[must_use]
     pub const fn level(self) -> FeatureLevel {
         match self {
             Self::Reward | Self::Ban | Self::Signing => FeatureLevel(0),
@@ -156,7 +154,6 @@ impl Slot {
 
 impl State {
     /// Whether the cluster has reached a feature level.
-    #[must_use]
     pub fn has_level(&self, level: FeatureLevel) -> bool {
         self.meta.level >= level
     }
@@ -194,10 +191,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Command, RaiseLevel};
-    use crate::machine::settings::Settings;
-    use crate::machine::state::Meta;
     use crate::scripts::world::World;
+    use crate::{Command, Meta, RaiseLevel, Settings};
 
     #[test]
     fn level_0_has_the_bytes_of_rows_without_levels() {

@@ -10,12 +10,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
 use crate::checks::report::CheckedRound;
-use crate::machine::command::Amount;
-use crate::machine::state::Meta;
 use crate::members::owner::OwnerChange;
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
@@ -28,6 +23,7 @@ use crate::records::order::{Batch, BatchContents, OrderResult};
 use crate::records::validators::Validators;
 use crate::round::Presence;
 use crate::settlement::grounds::BanRecord;
+use crate::{Amount, Digest, LogIndex, MemberNumber, Meta, NodeId, Points, RoundId, Standing, Term};
 
 mod change;
 mod history;
@@ -101,7 +97,6 @@ pub enum Reply {
     /// The candidate is staged.
     #[n(7)]
     Staged {
-        /// Its digest.
         #[n(0)]
         policy: Digest,
         /// Like `memory_empty` of [`Reply::From`], if the candidate were activated.
@@ -135,7 +130,6 @@ pub enum Reply {
 /// A candidate that a newer one replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Removed {
-    /// Its digest.
     #[n(0)]
     pub policy: Digest,
     /// Its name, from its description.
@@ -299,7 +293,6 @@ pub enum ClusterEvent {
 /// The status that a member receives after a settlement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// The member.
     pub node: NodeId,
     /// The settled round.
     pub round: RoundId,

@@ -10,7 +10,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::VersionRange;
+use crate::VersionRange;
 use crate::base::limits::REASON_BYTES;
 use crate::checks::CheckMode;
 use crate::members::admission::ADMISSION_NAMES;
@@ -41,7 +41,6 @@ pub struct SettingKey {
 
 impl SettingKey {
     /// A value as people write it.
-    #[must_use]
     pub fn text(&self, value: u64) -> String {
         match usize::try_from(value).ok().and_then(|at| self.words.get(at)) {
             Some(word) => (*word).into(),
@@ -83,7 +82,6 @@ macro_rules! settings {
             ];
 
             /// The value of a key; `None` if the key is unknown.
-            #[must_use]
             pub fn number(&self, name: &str) -> Option<u64> {
                 match name { $($name => Some(self.$field),)* _ => None }
             }
@@ -236,7 +234,6 @@ impl Settings {
     pub const ACCEPT_VERSIONS: &'static str = "cluster.accept_versions";
 
     /// Every key with its value as text, in the order of the table.
-    #[must_use]
     pub fn entries(&self) -> Vec<(&'static str, String)> {
         let mut all: Vec<_> =
             Self::KEYS.iter().map(|key| (key.name, key.text(self.number(key.name).unwrap_or(key.default)))).collect();
@@ -257,13 +254,11 @@ impl Settings {
     }
 
     /// The name of a key with its section. `accept_versions` may be written without its section.
-    #[must_use]
     pub fn full_name(name: &str) -> &str {
         if name == "accept_versions" { Self::ACCEPT_VERSIONS } else { name }
     }
 
     /// The value of a key as text; `None` if the key is unknown.
-    #[must_use]
     pub fn value(&self, name: &str) -> Option<String> {
         let name = Self::full_name(name);
         self.entries().into_iter().find(|(key, _)| *key == name).map(|(_, value)| value)
@@ -300,9 +295,6 @@ impl Settings {
     }
 
     /// Checks that the settings do not contradict each other.
-    ///
-    /// # Errors
-    /// [`SettingError::Conflict`] with the two keys and the remedy.
     pub fn check(&self) -> Result<(), SettingError> {
         for (name, ms) in
             [("round.ping_timeout_ms", self.ping_timeout_ms), ("checks.timeout_ms", self.checks_timeout_ms)]
@@ -329,43 +321,36 @@ impl Settings {
     }
 
     /// The effective ping timeout, ms. If the setting is 0, this is a quarter of the interval, at most 2 s.
-    #[must_use]
     pub fn timeout_ms(&self) -> u64 {
         if self.ping_timeout_ms == 0 { (self.interval_ms / 4).min(2_000) } else { self.ping_timeout_ms }
     }
 
-    /// The value of `checks.mode`. [`State::check_mode`](crate::machine::state::State::check_mode) is the one that applies.
-    #[must_use]
+    /// The value of `checks.mode`. [`State::check_mode`](crate::State::check_mode) is the one that applies.
     pub const fn check_mode(&self) -> CheckMode {
         CheckMode::from_number(self.checks_mode)
     }
 
     /// The effective time limit of a check, ms. If the setting is 0, this is a quarter of the interval, at most 5 s.
-    #[must_use]
     pub fn check_timeout_ms(&self) -> u64 {
         if self.checks_timeout_ms == 0 { (self.interval_ms / 4).min(5_000) } else { self.checks_timeout_ms }
     }
 
     /// The effective length of the longest ban, rounds. If the setting is 0, this is 30 days.
-    #[must_use]
     pub fn longest_ban_rounds(&self) -> u64 {
         if self.ban_rounds_max == 0 { self.rounds_in_days(30) } else { self.ban_rounds_max }
     }
 
     /// The number of rounds in this many days, at least 1.
-    #[must_use]
     pub fn rounds_in_days(&self, days: u64) -> u64 {
         (days.saturating_mul(86_400_000) / self.interval_ms.max(1)).max(1)
     }
 
     /// Whether a follower must connect from the port that it declares.
-    #[must_use]
     pub const fn requires_declared_port(&self) -> bool {
         self.require_declared_port == 1
     }
 
     /// The limits for one call of a policy. The time limit is at most half the interval.
-    #[must_use]
     pub fn policy_limits(&self) -> LimitSettings {
         LimitSettings {
             fuel_base: self.fuel_base,
@@ -381,7 +366,6 @@ impl Settings {
 }
 
 /// Number of edits (insert, remove or replace a character) that turn one text into the other. Used for "did you mean".
-#[must_use]
 pub fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -11,14 +11,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{ClusterId, Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat, Term, VersionRange, is_name};
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::shared::Shared;
-use crate::base::units::Points;
-use crate::machine::command::{Command, CreateCluster, Ip, StartTerm};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
 use crate::operator::idempotency::AnsweredRequest;
@@ -37,6 +31,10 @@ use crate::signed::forgery::Forgery;
 use crate::supers::permits::Permit;
 use crate::supers::restore::RestoreHistory;
 use crate::time::TimeCorrections;
+use crate::{
+    ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Ip, LogIndex, MemberNumber, NodeId, Outcome,
+    Points, Rejection, Reply, RoundId, RowWrite, Seat, Settings, StartTerm, Term, VersionRange, is_name,
+};
 
 mod effects;
 
@@ -262,7 +260,6 @@ impl State {
     }
 
     /// The row that every command changes.
-    #[must_use]
     pub fn meta_row(&self) -> RowWrite {
         RowWrite::Meta(Box::new(self.meta.clone()))
     }
@@ -413,12 +410,10 @@ impl State {
     }
 
     /// Whether the cluster has been created.
-    #[must_use]
     pub const fn is_created(&self) -> bool {
         !self.meta.cluster.id.is_empty()
     }
 
-    #[must_use]
     pub fn slot(&self, slot: Slot) -> &SlotState {
         let [reward, ban, signing, check] = &self.slots;
         match slot {
@@ -445,7 +440,6 @@ impl State {
     }
 
     /// The sum of all accounts: zero, always.
-    #[must_use]
     pub fn sum(&self) -> i128 {
         let earned: i128 = self.members.values().map(|m| i128::from(m.hot.earned.0)).sum();
         let wallets: i128 = self.wallets.values().map(|w| i128::from(w.balance.0)).sum();

@@ -8,10 +8,7 @@ use core::fmt::Display;
 
 use crate::base::limits::REASON_CHARS;
 use crate::base::plain;
-use crate::machine::command::{Operate, Operation};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::Rejection;
-use crate::machine::state::State;
+use crate::{FeatureLevel, Operate, Operation, Rejection, State};
 
 impl State {
     /// Checks the texts of a decision, before it has any effect.
@@ -29,9 +26,6 @@ impl State {
     }
 
     /// Checks the reason of an operator. Previews call this too.
-    ///
-    /// # Errors
-    /// [`Rejection::Malformed`].
     pub fn check_reason(&self, reason: &str) -> Result<(), Rejection> {
         if !self.has_level(FeatureLevel::FIVE) && reason.len() > REASON_CHARS {
             return Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_CHARS} bytes") });
@@ -65,11 +59,8 @@ fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureL
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::id::{NodeId, RoundId};
-    use crate::base::units::Points;
-    use crate::machine::command::{AuthMethod, Command, Compensation, RaiseLevel};
-    use crate::machine::settings::Settings;
     use crate::scripts::world::World;
+    use crate::{AuthMethod, Command, Compensation, NodeId, Points, RaiseLevel, RoundId, Settings};
 
     #[test]
     fn texts_that_change_the_layout_are_refused_from_level_5_on() {

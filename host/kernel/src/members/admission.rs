@@ -11,18 +11,13 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, NodeId};
 use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::checks::service::Endpoint;
-use crate::machine::command::Join;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, State};
 use crate::members::owner::key::OwnerKey;
 use crate::operator::operate::Decision;
 use crate::points::ledger::Wallet;
 use crate::supers::permits::{Permit, TrustedRole};
+use crate::{ChangeSubject, Digest, Effects, FeatureLevel, Join, NodeId, Rejection, Reply, RowWrite, Settings, State};
 
 /// The names of the values of `cluster.admission`, in the order of their numbers.
 pub const ADMISSION_NAMES: [&str; 2] = ["open", "invited"];
@@ -101,7 +96,6 @@ pub enum AdmissionError {
 
 impl AdmissionError {
     /// The error code in messages, metrics and the API.
-    #[must_use]
     pub const fn code(self) -> &'static str {
         match self {
             Self::NotInvited => "not_invited",
@@ -147,13 +141,11 @@ impl Settings {
 impl State {
     /// Whether a new key needs an invitation or an admission. A cluster that is created closed is so before it has raised its
     /// feature level.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         // Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
         self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).is_closed()
     }
 
-    #[must_use]
     pub fn key_status(&self, key: &NodeId) -> Option<&KeyStatus> {
         self.wallets.get(key)?.status.as_deref()
     }
@@ -164,9 +156,6 @@ impl State {
     }
 
     /// Checks that a key is not refused for good.
-    ///
-    /// # Errors
-    /// [`AdmissionError::Expelled`] or [`AdmissionError::Replaced`].
     pub fn check_key(&self, key: &NodeId) -> Result<(), AdmissionError> {
         match self.key_status(key) {
             Some(KeyStatus::Expelled { .. }) => Err(AdmissionError::Expelled),
@@ -177,10 +166,6 @@ impl State {
 
     /// The terms under which a key may join; `None` if it is a member, or has none in an open network. `invitation` is the
     /// SHA-256 of the secret that the key has shown.
-    ///
-    /// # Errors
-    /// Why it may not join. An invalid invitation is refused in an open network too, because the node would otherwise join
-    /// without the owner that it expects.
     pub fn check_admission(
         &self,
         key: &NodeId,

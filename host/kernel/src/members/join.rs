@@ -9,26 +9,21 @@
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::id::{MemberNumber, NodeId, ProtocolVersion, RoundId, is_name};
 use crate::base::limits::{GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS};
-use crate::base::standing::Standing;
 use crate::checks::service::Service;
-use crate::machine::command::{Ip, Join, Leave, ReportOutdated};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Move, MoveCause, Rejection, Reply};
-use crate::machine::state::{Effects, Meta, NetworkGroup, State};
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::reception::full_retry_ms;
 use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_RESTORE, is_printable, network};
 use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
+use crate::{
+    Effects, FeatureLevel, Ip, Join, Leave, MemberNumber, Meta, Move, MoveCause, NetworkGroup, NodeId, ProtocolVersion,
+    Rejection, Reply, ReportOutdated, RoundId, Standing, State, is_name,
+};
 
 impl State {
     /// Checks a hello. `Ok(true)`: the node must first join through the log. `Ok(false)`: the node is in the queue or
     /// entering it, and the hello has no new data.
-    ///
-    /// # Errors
-    /// The first check that fails, in the order of `protocol.md#joining`.
     pub fn check_hello(&self, hello: &Hello) -> Result<bool, HelloRejection> {
         let (meta, join) = (&self.meta, &hello.join);
         let ours = meta.cluster.to_string();
@@ -71,7 +66,6 @@ impl State {
     }
 
     /// Estimated end of a round, ms since 1970. Rounds can be late.
-    #[must_use]
     pub fn round_end_ms(&self, round: RoundId) -> u64 {
         let rounds = round.since(self.meta.settled);
         self.meta.settled_ms.saturating_add(rounds.saturating_mul(self.meta.settings.interval_ms))
@@ -144,7 +138,6 @@ impl State {
     /// Whether a [`ReportOutdated`] must go through the log, for a node with a version that is not accepted. This is
     /// the case if the node is a member that has not used up its hellos, and the state does not yet show it as outdated
     /// with this version.
-    #[must_use]
     pub fn should_log_outdated(&self, node: &NodeId, version: ProtocolVersion) -> bool {
         self.members.get(node).is_some_and(|member| {
             let is_outdated = matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated);
@@ -353,7 +346,6 @@ impl State {
     }
 
     /// Whether a goodbye of this key has an effect. It has none if the member is already leaving or out of the queue.
-    #[must_use]
     pub fn can_leave(&self, node: &NodeId) -> bool {
         let queue_state = self.members.get(node).map(|member| member.hot.queue_state);
         matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
@@ -477,7 +469,6 @@ impl Join {
 
 impl Member {
     /// A join with the data of the member's last hello.
-    #[must_use]
     pub fn join(&self, node: NodeId, now_ms: u64) -> Join {
         let profile = &self.profile;
         Join {

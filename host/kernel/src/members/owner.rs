@@ -11,18 +11,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::envelope;
-use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{OWNER_REQUESTS_ROUND, REASON_CHARS};
-use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::machine::texts::check_public_reason;
 use crate::members::admission::AdmissionError;
 use crate::members::{Member, QueueState};
 use crate::points::address::PayoutAddress;
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 use crate::signed::Proof;
+use crate::{ClusterEvent, Digest, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, State};
 
 pub mod key;
 pub mod maintenance;
@@ -32,7 +28,7 @@ use key::{KeyError, OwnerKey};
 use maintenance::Window;
 use objection::Objection;
 
-/// See [`Command::Owner`](crate::machine::command::Command::Owner).
+/// See [`Command::Owner`](crate::Command::Owner).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OwnerRequest {
     /// The member that it is about.
@@ -63,7 +59,6 @@ pub struct OwnerRequest {
 
 impl OwnerRequest {
     /// The key that asks for it: the node's, or that of an owner.
-    #[must_use]
     pub fn signer(&self) -> NodeId {
         self.proof.as_ref().and_then(|proof| proof.author(self.action.cosigner()).ok()).unwrap_or(self.node)
     }
@@ -132,7 +127,6 @@ pub enum OwnerAction {
 
 impl OwnerAction {
     /// The type of its signed payload.
-    #[must_use]
     pub const fn payload_type(&self) -> &'static str {
         match self {
             Self::DeclareMaintenance { .. } => envelope::MAINTENANCE_TYPE,
@@ -192,7 +186,6 @@ pub struct RequestSequence {
 
 impl RequestSequence {
     /// The lowest sequence that the next request can have.
-    #[must_use]
     pub fn next(&self) -> u64 {
         self.last.map_or(0, |last| last.saturating_add(1))
     }
@@ -292,19 +285,16 @@ pub enum OwnerChange {
 
 impl Member {
     /// The member's retirement; `None` if it is not retired.
-    #[must_use]
     pub fn retirement(&self) -> Option<&Retirement> {
         self.profile.owner()?.retirement.as_ref()
     }
 
     /// The lowest sequence that the next request of the node's key can have.
-    #[must_use]
     pub fn next_owner_sequence(&self) -> u64 {
         self.sequence(false).next()
     }
 
     /// The sequence of the owner key, or else that of the node's key.
-    #[must_use]
     pub fn sequence(&self, of_owner_key: bool) -> RequestSequence {
         let sequence = self.profile.owner().map(|data| match &data.key {
             Some(owner) if of_owner_key => owner.sequence.clone(),
@@ -323,9 +313,6 @@ impl Member {
 impl State {
     /// The effect that a request would have; `None` if it repeats an earlier one. Supers call this before they propose a
     /// request, so that requests without effect stay out of the log.
-    ///
-    /// # Errors
-    /// The first check that fails.
     pub fn check_owner_request(&self, request: &OwnerRequest) -> Result<Option<OwnerChange>, Rejection> {
         // Below level 3, the rejection names that level for every action, as in earlier releases.
         self.require_level(FeatureLevel::THREE)?;

@@ -3,9 +3,9 @@
 use core::ops::{Deref, DerefMut};
 
 use super::Profile;
-use crate::base::id::{MemberNumber, ProtocolVersion, RoundId};
 use crate::base::shared::Shared;
 use crate::members::owner::OwnerData;
+use crate::{MemberNumber, ProtocolVersion, RoundId};
 
 /// A profile that copies of the state share. Following its pointer for each member would double the time of a round, so
 /// the few fields that rounds need are cached beside the pointer.

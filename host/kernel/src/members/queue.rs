@@ -6,19 +6,16 @@
 
 use alloc::vec::Vec;
 
-use crate::base::id::{MemberNumber, NodeId, RoundId};
 use crate::base::limits::{BLOCK_MEMBERS, REMOVED_MEMBERS};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, MemberStatus, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, State};
 use crate::members::{ABSENCE_COUNTED, Hot, Member, QueueState, network};
 use crate::points::payout::PayoutWait;
 use crate::policies::Memory;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
+use crate::{
+    ClusterEvent, Effects, FeatureLevel, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Settings,
+    Standing, State,
+};
 
 /// What the settlement of one round does with the place of each member, under some settings. Previews use it too.
 #[derive(Clone, Copy)]
@@ -147,7 +144,6 @@ impl State {
     }
 
     /// The status that a member receives after a settlement.
-    #[must_use]
     pub fn member_status(&self, node: &NodeId) -> Option<MemberStatus> {
         let member = self.members.get(node)?;
         Some(MemberStatus {
@@ -166,8 +162,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Command, Operation};
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Command, Operation};
 
     #[test]
     fn a_member_that_no_policy_bans_leaves_the_queue_after_a_long_absence() {

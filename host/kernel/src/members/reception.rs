@@ -5,10 +5,9 @@
 use alloc::string::String;
 
 use crate::base::limits::{BACKOFF_MS, FULL_RETRY_ROUNDS, RECONNECT_SPREAD_MS, REFUSED_WAIT_MS, SUPER_FOLLOWERS};
-use crate::base::standing::Standing;
-use crate::machine::state::State;
 use crate::members::admission::AdmissionError;
 use crate::members::{Hello, HelloRejection, Member, QueueState};
+use crate::{Standing, State};
 
 /// Most hellos that wait until a super is open.
 pub const WAITING_HELLOS: usize = 1_024;

@@ -19,15 +19,11 @@ use minicbor::{Decode, Encode};
 pub use past::{KEPT_HOURS, Past};
 pub use read::NoForecast;
 
-use crate::base::id::{MemberNumber, RoundId};
 use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
-use crate::base::standing::Standing;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{RoundRecord, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::members::{Member, QueueState, REMOVED_BY_RESTORE};
 use crate::round::Presence;
 use crate::time::Jump;
+use crate::{Effects, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite, Standing, State};
 
 /// An hour in ms. Hours are numbered from 1970, in the cluster's time.
 pub const HOUR_MS: u64 = 3_600_000;
@@ -61,7 +57,6 @@ impl Uptime {
     }
 
     /// The share of rounds up, in millionths, rounded down; `None` without any round.
-    #[must_use]
     pub fn millionths(self) -> Option<u32> {
         let (up, down) = (u64::from(self.up), u64::from(self.down));
         (up * u64::from(MILLION)).checked_div(up + down).map(|share| share as u32)

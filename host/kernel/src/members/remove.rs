@@ -8,22 +8,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::{NodeId, RoundId};
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
 
 /// A settlement in flight may still name a member that has just left. After this number of rounds, none does.
 const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
 
 impl State {
     /// Why a member cannot be removed; `None` if it can.
-    #[must_use]
     pub fn removal_obstacle(&self, member: &Member) -> Option<String> {
         let (hot, settled) = (&member.hot, self.meta.settled);
         if !hot.queue_state.is_out() {
@@ -114,11 +108,9 @@ fn describe_absence(member: &Member, settled: RoundId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Command, Leave, Operation};
-    use crate::machine::outcome::RowWrite;
-    use crate::machine::settings::Settings;
     use crate::members::{Hot, PendingBan};
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Command, Leave, Operation, RowWrite, Settings};
 
     #[test]
     fn the_rows_of_a_removed_member_are_deleted() {

@@ -4,16 +4,13 @@
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::id::NodeId;
-use crate::base::standing::Standing;
 use crate::checks::result::CheckOutcome;
-use crate::machine::outcome::MemberStatus;
-use crate::machine::state::State;
 use crate::members::owner::maintenance::Window;
 use crate::members::warning::Warning;
 use crate::members::{HelloRejection, QueueState};
 use crate::round::Presence;
 use crate::settlement::ban::Ban;
+use crate::{MemberStatus, NodeId, Standing, State};
 
 /// A follower's own status.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +30,6 @@ pub struct FollowerStatus {
 
 impl FollowerStatus {
     /// Whether all is well with the follower. Of two such statuses in a row, the second has only new numbers.
-    #[must_use]
     pub fn is_routine(&self) -> bool {
         let mut checks = self.checks.iter().flat_map(|checks| &checks.lines);
         (self.status.standing, self.status.presence) == (Standing::Good, Presence::Up)

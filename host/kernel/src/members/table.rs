@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Bound, Index, RangeBounds};
 
-use crate::base::id::NodeId;
+use crate::NodeId;
 use crate::base::shared::Shared;
 
 /// A chunk with more rows is split. An insertion moves half of a chunk on average.
@@ -33,26 +33,22 @@ fn search<T>(rows: &[(NodeId, T)], node: &NodeId) -> Result<usize, usize> {
 
 impl<T> NodeTable<T> {
     /// The number of rows.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.len
     }
 
     /// Whether the table has no rows.
-    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
     /// The row of a key.
-    #[must_use]
     pub fn get(&self, node: &NodeId) -> Option<&T> {
         let (_, chunk) = self.chunks.range(..=node).next_back()?;
         chunk.get(search(chunk, node).ok()?).map(|(_, row)| row)
     }
 
     /// Whether a key has a row.
-    #[must_use]
     pub fn contains_key(&self, node: &NodeId) -> bool {
         self.get(node).is_some()
     }
@@ -186,7 +182,7 @@ impl<T> Index<&NodeId> for NodeTable<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::id::Digest;
+    use crate::Digest;
     use crate::base::random::Random;
 
     #[test]

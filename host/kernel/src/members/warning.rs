@@ -4,9 +4,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::NodeId;
-use crate::machine::state::State;
 use crate::policies::decide::Slot;
+use crate::{NodeId, State};
 
 crate::named_enum! {
     /// The subject of a warning. Its text changes with each round of a countdown, and its causes do not.
@@ -51,7 +50,6 @@ impl Warning {
 
 impl State {
     /// Warns a member that its version will be rejected, or that the cluster pays nobody. The text does not change from round to round.
-    #[must_use]
     pub fn cluster_warning(&self, node: &NodeId) -> Option<Warning> {
         let member = self.members.get(node)?;
         let version = member.profile.version;
@@ -74,10 +72,8 @@ Warning::new(WarningCause::Outdated, text)
 
 #[cfg(test)]
 mod tests {
-    use crate::machine::command::{Command, Operation, RaiseLevel, SettingChange};
-    use crate::machine::features::FeatureLevel;
-    use crate::machine::settings::Settings;
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Command, FeatureLevel, Operation, RaiseLevel, SettingChange, Settings};
 
     #[test]
     fn a_member_is_warned_about_missing_pay_and_about_a_version_that_will_be_rejected() {

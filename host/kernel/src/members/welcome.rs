@@ -3,11 +3,10 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
-use crate::machine::state::State;
 use crate::policies::ScheduledActivation;
 use crate::policies::decide::Slot;
 use crate::round::merge::grace_rounds;
+use crate::{ClusterId, Digest, LogIndex, NodeId, RoundId, State};
 
 /// The answer to an accepted hello.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,12 +9,9 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, RoundId};
 use crate::base::limits::{ANSWERED_REQUESTS, IDEMPOTENCY_KEY_MS};
-use crate::machine::command::{OperateOnce, Operation};
-use crate::machine::outcome::{Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::operator::properties::AfterRestore;
+use crate::{Digest, Effects, OperateOnce, Operation, Rejection, Reply, RoundId, RowWrite, State};
 
 /// An accepted request with an idempotency key, and its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -41,7 +38,6 @@ pub struct AnsweredRequest {
 }
 
 /// The digest by which a repeated request is recognised: it covers the operation and its reason.
-#[must_use]
 pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
     // Encoding into memory does not fail.
     Digest::of(&minicbor::to_vec((operation, reason)).unwrap_or_default())
@@ -49,7 +45,6 @@ pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
 
 impl State {
     /// The stored answer to the request with this key.
-    #[must_use]
     pub fn answered_request(&self, key: &Digest) -> Option<&AnsweredRequest> {
         // Clients repeat recent requests.
         self.answered_requests.values().rev().find(|answered| answered.key == *key)
@@ -116,9 +111,8 @@ mod tests {
     use alloc::string::String;
 
     use super::*;
-    use crate::machine::command::{AuthMethod, Command, Operate};
-    use crate::machine::settings::Settings;
     use crate::scripts::world::{World, node};
+    use crate::{AuthMethod, Command, Operate, Settings};
 
     fn world() -> World {
         let mut world = World::create(Settings::default(), &[]);

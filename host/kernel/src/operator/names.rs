@@ -10,15 +10,11 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, is_name};
 use crate::base::limits::OPERATORS;
-use crate::machine::command::{Author, Operation};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::operator::properties::RequiredRole;
 use crate::supers::permits::TrustedRole;
+use crate::{Author, ChangeSubject, Digest, Effects, FeatureLevel, Operation, Rejection, Reply, State, is_name};
 
 crate::named_enum! {
     /// What an operator may do. Each role includes those before it.
@@ -56,7 +52,6 @@ pub struct NamedOperator {
 }
 
 impl NamedOperator {
-    #[must_use]
     pub fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
     }
@@ -86,7 +81,6 @@ impl State {
     }
 
     /// The lowest role that may make a decision.
-    #[must_use]
     pub fn role_for(&self, operation: &Operation) -> OperatorRole {
         let needs_admin = match operation.properties().role {
             RequiredRole::Operator => false,
@@ -101,9 +95,6 @@ impl State {
     }
 
     /// Checks the role of a named operator. The admin token, the socket and the config file have all rights.
-    ///
-    /// # Errors
-    /// [`OperatorError::InvalidToken`] or [`OperatorError::Forbidden`].
     pub fn authorize(&self, author: Option<&Author>, needed: OperatorRole) -> Result<(), Rejection> {
         let named = author.and_then(|author| author.operator.as_ref()).filter(|_| self.has_level(FeatureLevel::FIVE));
         let Some((name, digest)) = named else { return Ok(()) };

@@ -7,18 +7,15 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use crate::base::id::{Digest, NodeId, RoundId};
-use crate::machine::command::{AuthMethod, Operate, Operation};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::operator::properties::RequiredLevel;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
 use crate::round::Presence;
+use crate::{
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, Operate, Operation,
+    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, State,
+};
 
 mod settings;
 

@@ -11,17 +11,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::format::{exact_duration, pluralize};
-use crate::base::id::{ProtocolVersion, RoundId};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::checks::CheckMode;
-use crate::machine::command::SettingChange;
-use crate::machine::outcome::Rejection;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{FaultKind, Slot};
 use crate::round::walk::SHORTENED_TIMEOUT_US;
 use crate::settlement::guardrails;
+use crate::{ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};
 
 /// [`State::preview_settings`] warns if rounds become at least this many times as long.
 const LONG_ROUND_FACTOR: u64 = 10;
@@ -47,9 +43,6 @@ struct Preview<'a> {
 impl State {
     /// The effects of these changes on members. If the new range of versions excludes this release, that is reported
     /// even if no member is affected.
-    ///
-    /// # Errors
-    /// Why the changes are invalid.
     pub fn preview_settings(&self, changes: &[SettingChange]) -> Result<Vec<SettingEffect>, Rejection> {
         let (now, next) = (self.latest_settings(), self.settings_with(changes)?);
         let mut preview = Preview { state: self, now, next, effects: Vec::new() };
@@ -68,7 +61,6 @@ impl State {
     }
 
     /// Approximate time until a change that is scheduled for `round` applies, ms. `now_ms` is the time of the cluster.
-    #[must_use]
     pub fn applies_in_ms(&self, round: RoundId, now_ms: u64) -> u64 {
         let last = RoundId(round.0.saturating_sub(1));
         let wait_ms = if last <= self.meta.settled { 0 } else { self.round_end_ms(last).saturating_sub(now_ms) };

@@ -1,10 +1,8 @@
 //! The properties of each operation, in one table. A new operation does not compile until it has a complete row.
 
-use crate::base::id::{Digest, NodeId};
-use crate::machine::command::Operation;
-use crate::machine::features::FeatureLevel;
 use crate::members::admission::Terms;
 use crate::policies::decide::Slot;
+use crate::{Digest, FeatureLevel, NodeId, Operation};
 
 /// What the code around an operation must know about it, apart from its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +15,7 @@ pub struct Properties {
     pub after_restore: AfterRestore,
 }
 
-/// The lowest role that may make a decision. [`role_for`](crate::machine::state::State::role_for) resolves the cases
+/// The lowest role that may make a decision. [`role_for`](crate::State::role_for) resolves the cases
 /// that depend on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequiredRole {

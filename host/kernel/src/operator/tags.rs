@@ -10,15 +10,11 @@ use alloc::vec::Vec;
 
 use minicbor::Encode;
 
-use crate::base::id::{Digest, NodeId};
-use crate::machine::command::{Operate, Operation};
-use crate::machine::outcome::{Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::operator::properties::Target;
+use crate::{Digest, Effects, NodeId, Operate, Operation, Rejection, Reply, State};
 
 impl State {
     /// The tag of the active and the scheduled settings.
-    #[must_use]
     pub fn settings_tag(&self) -> Digest {
         let meta = &self.meta;
         let settings = (&meta.settings_version, &meta.settings, &meta.settings_next);
@@ -29,7 +25,6 @@ impl State {
     }
 
     /// The tag of the slots, of all policies that are staged or in use, and of the supers that must acknowledge them.
-    #[must_use]
     pub fn policies_tag(&self) -> Digest {
         let slots: Vec<_> = self.slots.iter().map(|slot| &slot.row).collect();
         let policies: Vec<_> = self.policies.iter().collect();
@@ -41,20 +36,17 @@ impl State {
     }
 
     /// The tag of a member's class; `None` if there is no such member.
-    #[must_use]
     pub fn class_tag(&self, node: &NodeId) -> Option<Digest> {
         let profile = &self.members.get(node)?.profile;
         Some(tag(3, &(node, profile.number, profile.class)))
     }
 
     /// The tag of the set of validators, with their names and addresses.
-    #[must_use]
     pub fn validators_tag(&self) -> Digest {
         tag(4, &self.validators)
     }
 
     /// The tag of the data that an operation changes; `None` if that data has no tag.
-    #[must_use]
     pub fn tag_for(&self, operation: &Operation) -> Option<Digest> {
         match operation.properties().target? {
             Target::Settings => Some(self.settings_tag()),

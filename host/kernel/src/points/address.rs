@@ -65,9 +65,6 @@ impl core::error::Error for AddressError {}
 impl PayoutAddress {
     /// Checks an address. An Ethereum address whose letters all have the same case has no checksum (EIP-55), and is
     /// accepted.
-    ///
-    /// # Errors
-    /// [`AddressError`].
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         plain::check(text, PAYOUT_ADDRESS_BYTES).map_err(AddressError::Text)?;
         if text.is_empty() {
@@ -98,13 +95,11 @@ impl PayoutAddress {
         if has_checksum && !checksummed.ends_with(digits) { Err(AddressError::Checksum) } else { Ok(Self(checksummed)) }
     }
 
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// The bytes of an Ethereum address; `None` for any other.
-    #[must_use]
     pub fn ethereum(&self) -> Option<[u8; 20]> {
         let digits = self.0.strip_prefix("0x").filter(|digits| is_ethereum_digits(digits))?;
         let mut bytes = [0; 20];

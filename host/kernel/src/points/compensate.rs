@@ -10,15 +10,13 @@ use alloc::vec::Vec;
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use crate::base::id::{Digest, RoundId};
 use crate::base::limits::{COMPENSATION_KEYS, COMPENSATION_POINTS, COMPENSATIONS};
-use crate::base::units::Points;
-use crate::machine::command::Compensation;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, LedgerLine, LineKind, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
+use crate::{
+    ChangeSubject, Compensation, Digest, Effects, FeatureLevel, LedgerLine, LineKind, Points, Rejection, Reply,
+    RoundId, State,
+};
 
 /// Keys of the latest compensations, oldest first, at most [`COMPENSATION_KEYS`].
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -79,7 +77,6 @@ fn total(lines: &[Compensation]) -> Points {
 
 impl State {
     /// Checks a compensation without paying it.
-    #[must_use]
     pub fn preview_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> CompensationPreview {
         let total = total(lines);
         let checked = self.check_compensation_key(lines, key).and_then(|()| self.check_compensation_total(total));
@@ -170,9 +167,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Command, Operation};
-    use crate::machine::settings::Settings;
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Command, Operation, Settings};
 
     #[test]
     fn a_preview_names_each_line_that_would_be_refused_and_changes_nothing() {

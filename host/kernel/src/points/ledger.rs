@@ -9,17 +9,15 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, NodeId};
 use crate::base::limits::{CLAIMS_ROUND, POINTS};
-use crate::base::units::{BasisPoints, Points};
-use crate::machine::command::{Amount, Claim, Transfer};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Claimed, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite, Transferred};
-use crate::machine::state::{Effects, Meta, State};
 use crate::members::admission::KeyStatus;
 use crate::members::owner::key::KeyError;
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
+use crate::{
+    Amount, BasisPoints, Claim, Claimed, ClusterEvent, Digest, Effects, FeatureLevel, LedgerLine, LineKind, LogIndex,
+    Meta, NodeId, Points, Rejection, Reply, RowWrite, State, Transfer, Transferred,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Account {
@@ -139,7 +137,6 @@ impl State {
     /// The answer to a claim that changes nothing, because it is repeated, invalid or not payable, or because the key
     /// claims too often. `None`: the claim must go through the log. Supers call this before they propose a claim, so
     /// that claims without effect stay out of the log.
-    #[must_use]
     pub fn answer_to_claim(&self, claim: &Claim) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(claim.now_ms);
         let member = match self.signing_member(&claim.node) {
@@ -198,7 +195,6 @@ impl State {
     }
 
     /// The digest of the claim that this one repeats, or else its own. They differ if the claim was signed again.
-    #[must_use]
     pub fn first_claim_digest(&self, claim: &Claim) -> Digest {
         let receipts =
             self.members.get(&claim.node).and_then(|member| member.profile.claim.as_ref()?.receipts.as_ref());
@@ -207,7 +203,6 @@ impl State {
     }
 
     /// Like [`State::first_claim_digest`], for a transfer.
-    #[must_use]
     pub fn first_transfer_digest(&self, transfer: &Transfer) -> Digest {
         let receipts = self.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
         let first = transfer.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(transfer.now_ms));
@@ -323,7 +318,6 @@ impl State {
     }
 
     /// The answer to a transfer that changes nothing. `None`: the transfer must go through the log.
-    #[must_use]
     pub fn answer_to_transfer(&self, transfer: &Transfer) -> Option<Result<Reply, Rejection>> {
         let now_ms = self.meta.stamp_ms.max(transfer.now_ms);
         let (request, wallet) = (transfer.request(), self.wallets.get(&transfer.from));

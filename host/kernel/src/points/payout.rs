@@ -15,16 +15,15 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::hasher::Hasher;
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS, PAYOUTS, POINTS};
-use crate::base::units::Points;
-use crate::machine::outcome::{ChangeSubject, ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
+use crate::{
+    ChangeSubject, ClusterEvent, Digest, Effects, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection, Reply,
+    RoundId, RowWrite, Settings, State,
+};
 
 /// The summary of a payout.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -124,9 +123,6 @@ pub enum PayoutPlan {
 }
 
 /// Checks the name of a payout, which is also part of addresses and of the names of files.
-///
-/// # Errors
-/// [`Rejection::Malformed`].
 pub fn check_name(name: &str) -> Result<(), Rejection> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.len() <= PAYOUT_NAME_CHARS
@@ -144,7 +140,6 @@ pub fn check_name(name: &str) -> Result<(), Rejection> {
 
 impl Member {
     /// Where its points are paid out; `None` if payouts leave it out.
-    #[must_use]
     pub fn payout_address(&self) -> Option<&PayoutAddress> {
         self.profile.owner()?.payout_address.as_ref()
     }
@@ -169,13 +164,11 @@ impl PayoutWait {
 
 impl State {
     /// The payout with a name. Capitals make no difference, so that a name that is typed in another way is not closed again.
-    #[must_use]
     pub fn payout(&self, name: &str) -> Option<&Payout> {
         self.payouts.values().rev().find(|payout| payout.name.eq_ignore_ascii_case(name))
     }
 
     /// The balance of [`Account::Paid`].
-    #[must_use]
     pub fn paid_points(&self) -> Points {
         self.payouts.values().fold(Points::ZERO, |sum, payout| sum.plus(payout.paid.points))
     }
@@ -188,9 +181,6 @@ impl State {
     }
 
     /// What closing a payout would do now. A name that is closed stays so, whatever the minimum.
-    ///
-    /// # Errors
-    /// Why it would be refused.
     pub fn plan_payout(&self, name: &str, minimum: u64) -> Result<PayoutPlan, Rejection> {
         check_name(name)?;
         let out_of_bounds = || Rejection::OutOfBounds { what: "minimum".into(), min: 0, max: POINTS as u64 };

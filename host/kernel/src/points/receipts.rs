@@ -10,11 +10,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::Digest;
 use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, RowWrite};
-use crate::machine::state::{Effects, Meta, State};
+use crate::{Digest, Effects, FeatureLevel, Meta, Rejection, RowWrite, State};
 
 /// The fields that identify a signed request and limit its validity.
 #[derive(Clone, Copy, Debug)]

@@ -11,14 +11,12 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::envelope::{STATEMENT_TYPE, verify};
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId, Signature};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::records::certificate::{ProofError, check_quorum};
 use crate::records::tree::{self, Tree};
+use crate::{
+    ClusterId, Digest, Effects, FeatureLevel, LogIndex, NodeId, Points, Rejection, Reply, RoundId, Signature, Standing,
+    State,
+};
 
 /// The balances and the standing of one key: a leaf of the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +41,6 @@ pub struct Holding {
 
 impl Holding {
     /// Hashes the fields in their order. Numbers are big endian. The standing is one byte: its code, or 255 for none.
-    #[must_use]
     pub fn hash(&self) -> Digest {
         let mut bytes = Vec::with_capacity(75);
         bytes.extend(self.node.0);
@@ -88,20 +85,17 @@ pub struct Statement {
 
 impl Statement {
     /// The bytes that are signed.
-    #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         // Writing to memory does not fail.
         minicbor::to_vec(self).unwrap_or_default()
     }
 
     /// Whether the signature is the validator's, and valid for this statement.
-    #[must_use]
     pub fn is_signed_by(&self, validator: &NodeId, signature: &Signature) -> bool {
         verify(validator, STATEMENT_TYPE, &self.payload(), signature)
     }
 
     /// Whether the root covers the holding of a proof.
-    #[must_use]
     pub fn covers(&self, proof: &HoldingProof) -> bool {
         tree::root_of(proof.holding.hash(), proof.index as usize, self.count as usize, &proof.path) == Some(self.root)
     }
@@ -120,9 +114,6 @@ pub struct SignedStatement {
 
 impl SignedStatement {
     /// Checks that at least `quorum` distinct validators of the set signed, and that there is no other signature.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
         let payload = self.statement.payload();
         check_quorum(&self.signatures, set, quorum, |node, signature| verify(node, STATEMENT_TYPE, &payload, signature))
@@ -151,7 +142,6 @@ pub struct StatementTree {
 
 impl StatementTree {
     /// Builds the tree of a state whose last command was a settlement.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         let keys: BTreeSet<&NodeId> = state.members.keys().chain(state.wallets.keys()).collect();
         let holdings: Vec<Holding> = keys.into_iter().map(|key| state.holding(*key)).collect();
@@ -170,7 +160,6 @@ impl StatementTree {
     }
 
     /// The proof for a key; `None` if the key was no member and had no wallet.
-    #[must_use]
     pub fn proof(&self, key: &NodeId) -> Option<HoldingProof> {
         let index = self.holdings.binary_search_by_key(key, |holding| holding.node).ok()?;
         Some(HoldingProof { holding: *self.holdings.get(index)?, index: index as u32, path: self.tree.path(index)? })
@@ -187,7 +176,7 @@ pub struct StatementLink {
     pub sealed_at: LogIndex,
 }
 
-/// See [`Command::SealStatement`](crate::machine::command::Command::SealStatement).
+/// See [`Command::SealStatement`](crate::Command::SealStatement).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SealStatement {
     /// The statement with the signatures of a quorum.
@@ -215,14 +204,12 @@ impl State {
     }
 
     /// The number of rounds from one statement to the next; `None` if the cluster makes no statements.
-    #[must_use]
     pub fn statement_rounds(&self) -> Option<u64> {
         let rounds = self.meta.settings.statement_rounds;
         (rounds > 0 && self.has_level(FeatureLevel::THREE) && !self.validators.set.is_empty()).then_some(rounds)
     }
 
     /// The first round after the last settled one that gets a statement.
-    #[must_use]
     pub fn next_statement_round(&self) -> Option<RoundId> {
         let settled = self.meta.settled;
         self.statement_rounds().map(|rounds| settled.plus(rounds - settled.0 % rounds))
@@ -234,7 +221,6 @@ impl State {
     }
 
     /// Whether a statement can be sealed once a quorum has signed it.
-    #[must_use]
     pub fn awaits_statement(&self, statement: &Statement) -> bool {
         self.has_level(FeatureLevel::THREE)
             && statement.cluster == self.meta.cluster

@@ -4,18 +4,14 @@
 
 use alloc::vec::Vec;
 
-use crate::base::id::NodeId;
 use crate::base::limits::{EMPTY_WALLET_MS, KEY_STATUSES, RETIRED_KEYS};
-use crate::base::units::Points;
-use crate::machine::outcome::{LedgerLine, LineKind, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::members::admission::KeyStatus;
 use crate::points::ledger::{Account, Wallet};
+use crate::{Effects, LedgerLine, LineKind, NodeId, Points, RowWrite, State};
 
 impl State {
     /// Whether the owner has retired this key, even if its member is removed.
-    #[must_use]
     pub fn is_retired(&self, node: &NodeId) -> bool {
         match self.members.get(node) {
             Some(member) => member.retirement().is_some(),
@@ -83,7 +79,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::settings::Settings;
+    use crate::Settings;
     use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 
     #[test]

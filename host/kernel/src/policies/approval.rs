@@ -11,16 +11,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{PolicyRow, ScheduledActivation, SlotRow};
-use crate::base::id::{Digest, NodeId, RoundId, is_name};
 use crate::base::limits::{APPROVAL_MS, APPROVERS};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Reply, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::signed::Proof;
+use crate::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, PolicyEventKind, PolicyStep,
+    Rejection, Reply, RoundId, RowWrite, State, is_name,
+};
 
 /// The keys that approve policies.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -44,7 +42,7 @@ pub struct Approver {
     pub key: NodeId,
 }
 
-/// See [`Command::Approve`](crate::machine::command::Command::Approve).
+/// See [`Command::Approve`](crate::Command::Approve).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approval {
     #[n(0)]
@@ -112,9 +110,6 @@ impl Approvers {
     }
 
     /// Checks a new list.
-    ///
-    /// # Errors
-    /// [`Rejection::Malformed`] or [`Rejection::OutOfBounds`], with the remedy.
     pub fn check(&self) -> Result<(), Rejection> {
         let count = self.keys.len();
         if count > APPROVERS {
@@ -166,30 +161,22 @@ fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), Rejection> {
 
 impl State {
     /// The approvers; `None` if policies need no approval.
-    #[must_use]
     pub fn approvers(&self) -> Option<&Approvers> {
         self.meta.approvers.as_ref().filter(|approvers| approvers.threshold > 0)
     }
 
     /// The version that the next list of approvers must have.
-    #[must_use]
     pub fn next_approvers_version(&self) -> u64 {
         self.meta.approvers.as_ref().map_or(0, |approvers| approvers.version).saturating_add(1)
     }
 
     /// Checks that a policy may become active.
-    ///
-    /// # Errors
-    /// [`ApprovalError::TooFew`].
     pub fn check_approved(&self, policy: &Digest) -> Result<(), Rejection> {
         let approvals = self.policies.get(policy).into_iter().flat_map(PolicyRow::approvals);
         self.approvers().map_or(Ok(()), |approvers| approvers.check_signed(approvals))
     }
 
     /// Whether an approval adds a signer. Supers call this before they propose it, so that repeats stay out of the log.
-    ///
-    /// # Errors
-    /// The first check that fails.
     pub fn check_approval(&self, approval: &Approval) -> Result<bool, Rejection> {
         self.require_level(FeatureLevel::FIVE)?;
         self.approvers().unwrap_or(&Approvers::default()).check_signers(&approval.proof)?;

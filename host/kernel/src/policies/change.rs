@@ -4,10 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::name_of;
-use crate::base::id::Digest;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject};
-use crate::machine::state::State;
+use crate::{ChangeLogEntry, ChangeSubject, Digest, FeatureLevel, State};
 
 /// How a slot gets another policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -52,11 +49,9 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Operation, SettingChange};
-    use crate::machine::outcome::{Outcome, RowWrite};
-    use crate::machine::settings::Settings;
     use crate::policies::decide::{FaultKind, Slot};
     use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::{Operation, Outcome, RowWrite, SettingChange, Settings};
 
     fn lines(outcome: Outcome) -> Vec<ChangeLogEntry> {
         let line = |write| if let RowWrite::Change(line) = write { Some(line) } else { None };

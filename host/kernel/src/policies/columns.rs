@@ -10,16 +10,15 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::{Digest, LogIndex, ProtocolVersion};
 use crate::checks::result::CheckOutcome;
-use crate::machine::command::{Answer, BanColumns, RewardColumns, Settle, SlotDecision};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Mode, State};
 use crate::policies::decide::{
     Call, Column, Description, Evaluation, Fault, FaultKind, Judgement, LogLine, Members, Policy, Reward, RoundInput,
     Slot, flag, presence,
 };
 use crate::round::{Report, SignedPartialReport, fact};
+use crate::{
+    Answer, BanColumns, Digest, LogIndex, Mode, ProtocolVersion, RewardColumns, Settings, Settle, SlotDecision, State,
+};
 
 mod extra;
 mod inputs;
@@ -58,7 +57,6 @@ pub struct DecisionInputs {
 impl DecisionInputs {
     /// Copies the policies' inputs for the round after the last settled one. `now_ms`: the time stamp of the
     /// settlement.
-    #[must_use]
     pub fn gather(state: &State, report: Report, partials: Vec<SignedPartialReport>, now_ms: u64) -> Self {
         let (meta, settings) = (&state.meta, &state.meta.settings);
         let population = report.len();
@@ -97,7 +95,6 @@ impl DecisionInputs {
 
     /// Turns off the limit of points in this check. An answer above the limit then gets into the settlement. `apply`
     /// still rejects it, and stores how many points the policy requested.
-    #[must_use]
     pub const fn without_points_limit(mut self) -> Self {
         self.settings.points_member = u64::MAX;
         self
@@ -110,13 +107,11 @@ impl DecisionInputs {
     }
 
     /// The merged report of the round.
-    #[must_use]
     pub const fn report(&self) -> &Report {
         &self.report
     }
 
     /// The policy to call for a slot; `None` if the slot has none, or if it is not called because the round is suspect.
-    #[must_use]
     pub fn policy(&self, slot: Slot) -> Option<Digest> {
         match slot {
             Slot::Ban => self.ban_policy.filter(|_| self.ban.is_some()),
@@ -126,13 +121,11 @@ impl DecisionInputs {
     }
 
     /// The policies of the ban and the reward slot that [`DecisionInputs::run`] needs.
-    #[must_use]
     pub fn policies(&self) -> (Option<Digest>, Option<Digest>) {
         (self.policy(Slot::Ban), self.policy(Slot::Reward))
     }
 
     /// The inputs for the policy of a slot; `None` if it is not called.
-    #[must_use]
     pub fn inputs(&self, slot: Slot) -> Option<Inputs> {
         let snapshot = match slot {
             Slot::Ban => self.ban.as_ref(),
@@ -158,7 +151,6 @@ impl DecisionInputs {
     /// Calls the policies, ban first, and builds the settlement. `ban` and `reward` are the compiled policies of
     /// [`DecisionInputs::policies`]; `None` if this super has not compiled them. `engine`: name and version of the
     /// engine that runs them.
-    #[must_use]
     pub fn run(
         mut self,
         ban: Option<&dyn Policy>,

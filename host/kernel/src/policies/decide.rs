@@ -12,9 +12,9 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::Settings;
 use crate::checks::exchange::{Reply, Request, Seed, Transport};
 use crate::checks::result::Verdict;
-use crate::machine::settings::Settings;
 use crate::records::review::Review;
 
 mod call;
@@ -174,7 +174,6 @@ pub struct Evaluation<T> {
 
 impl<T> Evaluation<T> {
     /// The evaluation of a native policy: it uses no fuel and logs nothing.
-    #[must_use]
     pub const fn native(result: Result<T, Fault>) -> Self {
         Self { result, fuel: 0, log: Vec::new() }
     }
@@ -267,7 +266,6 @@ impl Default for LimitSettings {
 
 impl LimitSettings {
     /// Limits of one call with `columns_bytes` of columns, for `population` members with `memory_bytes` each.
-    #[must_use]
     pub const fn scaled(&self, population: u64, memory_bytes: u64, columns_bytes: u64) -> PolicyLimits {
         PolicyLimits {
             fuel: self.fuel_base.saturating_add(self.fuel_member.saturating_mul(population)),

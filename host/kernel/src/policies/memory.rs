@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::id::MemberNumber;
+use crate::MemberNumber;
 use crate::base::limits::BLOCK_MEMBERS;
 
 /// A policy's memory: one row of fixed size per member, in blocks of 256 members by number. An absent block is all
@@ -18,7 +18,6 @@ pub struct Memory {
 
 impl Memory {
     /// Empty memory with rows of `row_bytes` bytes.
-    #[must_use]
     pub const fn new(row_bytes: usize) -> Self {
         Self { row_bytes, blocks: BTreeMap::new() }
     }
@@ -85,7 +84,6 @@ impl Memory {
 }
 
 /// Encodes a change of memory: the deflated XOR of `before` and `after`; empty if nothing changed.
-#[must_use]
 pub fn encode_delta(before: &[u8], after: &[u8]) -> Vec<u8> {
     if before == after {
         return Vec::new();
@@ -104,7 +102,6 @@ pub(crate) fn deflate_delta(xor: &[u8]) -> Vec<u8> {
 }
 
 /// Decodes a delta to its XOR of exactly `len` bytes; `None` if the delta is malformed or has another length.
-#[must_use]
 pub fn inflate_delta(delta: &[u8], len: usize) -> Option<Vec<u8>> {
     if delta.is_empty() {
         return Some(alloc::vec![0; len]);

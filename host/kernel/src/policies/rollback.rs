@@ -8,13 +8,9 @@ use alloc::boxed::Box;
 use minicbor::{Decode, Encode};
 
 use super::{ScheduledActivation, SlotRow};
-use crate::base::id::Digest;
 use crate::base::limits::NOTICE_ROUNDS;
-use crate::machine::command::AuthMethod;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
+use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, FeatureLevel, Rejection, Reply, RowWrite, State};
 
 /// An operator's rollback, stored until another policy becomes active.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -32,7 +28,6 @@ pub struct LastRollback {
 
 impl SlotRow {
     /// The rollback that made the active policy return; `None` if it became active in another way.
-    #[must_use]
     pub fn completed_rollback(&self) -> Option<&LastRollback> {
         self.last_rollback.as_ref().filter(|last| (last.from, Some(last.to)) == (self.previous, self.active))
     }

@@ -9,19 +9,17 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::id::{Digest, RoundId, Seat};
 use crate::base::limits::{
     APPROVAL_MS, CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES,
     UNUSED_COMPONENTS,
 };
-use crate::machine::command::{Chunk, Ready, Stage, Unready};
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, PolicyStep, Rejection, Removed, Reply, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
+use crate::{
+    ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, PolicyEventKind, PolicyStep, Ready, Rejection,
+    Removed, Reply, RoundId, RowWrite, Seat, Stage, State, Unready,
+};
 
 impl State {
     pub(crate) fn store_chunk(&mut self, chunk: &Chunk, fx: &mut Effects) -> Result<Reply, Rejection> {
@@ -187,7 +185,6 @@ impl State {
     }
 
     /// Whether the report would change nothing: it is already known, or the policy no longer exists.
-    #[must_use]
     pub fn is_known_report(&self, report: &Unready) -> bool {
         let why = truncate(&report.reason, REASON_BYTES);
         let row = self.policies.get(&report.policy);
@@ -307,9 +304,8 @@ pub(crate) fn truncate(text: &str, bytes: usize) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{Command, Operation};
-    use crate::machine::settings::Settings;
     use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::{Command, Operation, Settings};
 
     /// Uploads the first `len` bytes of a component whose bytes are `text`.
     fn upload(world: &mut World, text: &str, len: usize) -> Result<Reply, Rejection> {

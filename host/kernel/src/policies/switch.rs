@@ -10,12 +10,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Memory;
-use crate::base::id::{Digest, MemberNumber, RoundId};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, PolicyEventKind, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
+use crate::{ClusterEvent, Digest, Effects, FeatureLevel, MemberNumber, PolicyEventKind, RoundId, RowWrite, State};
 
 /// Size of the strikes at the end of each row of saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
@@ -155,13 +152,10 @@ fn store_row(memory: &mut Memory, number: MemberNumber, row: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::base::id::Digest;
-    use crate::machine::command::{Command, RaiseLevel};
-    use crate::machine::features::FeatureLevel;
-    use crate::machine::settings::Settings;
     use crate::policies::PolicyRow;
     use crate::policies::decide::Slot;
     use crate::scripts::world::{World, policy};
+    use crate::{Command, Digest, FeatureLevel, RaiseLevel, Settings};
 
     #[test]
     fn strikes_are_kept_by_the_same_component_or_a_named_schema() {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::order::{Order, SubmittedRecord};
 use super::record::Forward;
 use crate::base::envelope::{FORWARD_TYPE, verify};
-use crate::base::id::{ClusterId, Digest, NodeId};
+use crate::{ClusterId, Digest, NodeId};
 
 pub(super) struct Authors<'a> {
     /// The super that proposed the command.

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use super::tree;
 use super::witness::VerifiedSignatures;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
-use crate::base::id::{ClusterId, Digest, NodeId, Signature};
+use crate::{ClusterId, Digest, NodeId, Signature};
 
 /// The statement that a validator signs: it has stored this batch, and the verdicts of this policy result in this root.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -42,14 +42,12 @@ pub struct Attestation {
 
 impl Attestation {
     /// The bytes that are signed.
-    #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         // Writing to memory does not fail.
         minicbor::to_vec(self).unwrap_or_default()
     }
 
     /// Whether the signature is the validator's, and valid for this attestation.
-    #[must_use]
     pub fn is_signed_by(&self, validator: &NodeId, signature: &Signature) -> bool {
         verify(validator, ATTESTATION_TYPE, &self.payload(), signature)
     }
@@ -58,7 +56,6 @@ impl Attestation {
 /// The decision about a record.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Verdict {
-    /// It is signed.
     #[n(0)]
     Signed,
     /// It is refused, for this reason from the policy.
@@ -68,7 +65,6 @@ pub enum Verdict {
 
 impl Verdict {
     /// The name in the API.
-    #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Signed => "signed",
@@ -77,7 +73,6 @@ impl Verdict {
     }
 
     /// Why it is refused; empty if it is signed.
-    #[must_use]
     pub fn reason(&self) -> &str {
         match self {
             Self::Signed => "",
@@ -99,7 +94,6 @@ pub struct Leaf<'a> {
 
 impl Leaf<'_> {
     /// Hashes the sequence number (8 bytes, big endian), the digest, one byte (0 = signed, 1 = refused) and the reason.
-    #[must_use]
     pub fn hash(&self) -> Digest {
         let mut bytes = Vec::with_capacity(41 + self.verdict.reason().len());
         bytes.extend(self.sequence.to_be_bytes());
@@ -111,7 +105,6 @@ impl Leaf<'_> {
 }
 
 /// The hashes of a batch's leaves.
-#[must_use]
 pub fn leaves<'a>(first_sequence: u64, records: impl IntoIterator<Item = (Digest, &'a Verdict)>) -> Vec<Digest> {
     let numbered = (first_sequence..).zip(records);
     numbered.map(|(sequence, (digest, verdict))| Leaf { sequence, digest, verdict }.hash()).collect()
@@ -171,17 +164,11 @@ impl Certificate {
     /// Checks that at least `quorum` distinct validators of the set signed the attestation. An invalid signature, or
     /// one of a key outside the set, is an error even if there are enough others. So a single changed byte invalidates
     /// the certificate.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
         self.check_with(set, quorum, &VerifiedSignatures::default())
     }
 
     /// Like [`Certificate::check`], with the same result, but does not verify a signature a second time.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check_with(
         &self,
         set: &BTreeSet<NodeId>,
@@ -194,8 +181,6 @@ impl Certificate {
         })
     }
 
-    /// The keys of the signers.
-    #[must_use]
     pub fn signers(&self) -> BTreeSet<NodeId> {
         self.signatures.iter().map(|(node, _)| *node).collect()
     }
@@ -243,16 +228,12 @@ pub struct Proof {
 
 impl Proof {
     /// The record's sequence number.
-    #[must_use]
     pub const fn sequence(&self) -> u64 {
         self.certificate.attestation.first_sequence.saturating_add(self.index as u64)
     }
 
     /// Checks that the signed root covers the record with this digest, at this index. The signatures are not verified
     /// here, but by [`Certificate::check`].
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check(&self, digest: Digest) -> Result<(), ProofError> {
         let signed = &self.certificate.attestation;
         if self.index >= signed.count {

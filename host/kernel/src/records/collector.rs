@@ -4,18 +4,13 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::base::id::NodeId;
-use crate::machine::state::State;
+use crate::{NodeId, State};
 
 /// The next step for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectorStep {
     /// This validator becomes the collector.
-    Assign {
-        batch: u64,
-        /// The collector.
-        validator: NodeId,
-    },
+    Assign { batch: u64, validator: NodeId },
     /// The batch has no quorum after `turns` collectors per validator. Reported once per attempt and version of the
     /// validator set.
     Stuck {

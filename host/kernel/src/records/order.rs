@@ -14,16 +14,15 @@ use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
 use crate::base::envelope::{FORWARD_TYPE, verify};
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
-use crate::base::units::Points;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, LedgerLine, LineKind, Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::points::ledger::Account;
 use crate::policies::decide::{Slot, Tariff};
+use crate::{
+    ClusterEvent, ClusterId, Digest, Effects, FeatureLevel, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection,
+    Reply, RoundId, RowWrite, State,
+};
 
-/// Orders records: [`Command::Order`](crate::machine::command::Command::Order). Every signature was checked before the
+/// Orders records: [`Command::Order`](crate::Command::Order). Every signature was checked before the
 /// command was proposed.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Order {
@@ -152,7 +151,6 @@ impl BatchContents {
     /// the author's signature nor a valid forward of the author. A validator does not sign a batch with such a record.
     ///
     /// `None` if these are not the records of `batch`.
-    #[must_use]
     pub fn unproven(&self, cluster: &ClusterId, batch: &Batch) -> Option<Vec<&Record>> {
         let digests = || batch.records.iter().map(|entry| entry.digest);
         if !self.is_of(digests()) {
@@ -183,7 +181,7 @@ impl BatchContents {
     }
 }
 
-/// Counters of records, stored in [`Meta`](crate::machine::state::Meta).
+/// Counters of records, stored in [`Meta`](crate::Meta).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Counters {
     /// Sequence number of the last record that was ordered; 0 = none.
@@ -253,7 +251,6 @@ impl RecordIndex {
 }
 
 /// The fee of a record; `body` is the size of its body in bytes.
-#[must_use]
 pub fn fee(tariff: &Tariff, body: usize) -> Points {
     let kib = body.div_ceil(1_024) as u64;
     let fee = u64::from(tariff.record_fee).saturating_add(u64::from(tariff.record_fee_kib).saturating_mul(kib));
@@ -473,7 +470,6 @@ impl State {
     }
 
     /// The batch of a record whose digest is stored, and the record's index there.
-    #[must_use]
     pub fn batch_of(&self, digest: &Digest) -> Option<(&Arc<Batch>, u32)> {
         let (batch, at) = self.record_index.digests.get(digest)?;
         Some((self.batches.get(batch)?, *at))
@@ -482,7 +478,6 @@ impl State {
 
 impl Batch {
     /// Sequence number of the record at an index.
-    #[must_use]
     pub const fn sequence(&self, at: u32) -> u64 {
         self.first_sequence.saturating_add(at as u64)
     }

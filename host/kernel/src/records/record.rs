@@ -12,8 +12,8 @@ use minicbor::{Decode, Encode};
 use once_cell::race::OnceBox;
 
 use crate::base::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
-use crate::base::id::{ClusterId, Digest, NodeId, Signature};
 use crate::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
+use crate::{ClusterId, Digest, NodeId, Signature};
 
 /// A record. It cannot be changed, so its clones share its [fields](RecordFields) and its digest.
 #[derive(Clone)]
@@ -81,25 +81,21 @@ impl fmt::Debug for Record {
 
 impl Record {
     /// A record with these [fields](RecordFields). Nothing is checked.
-    #[must_use]
     pub fn new(author: NodeId, payload: Vec<u8>, signature: Option<Signature>) -> Self {
         RecordFields { author, payload, signature }.into()
     }
 
     /// Identifies the record: SHA-256 of the author's key and the payload as received.
-    #[must_use]
     pub fn digest(&self) -> Digest {
         *self.0.digest.get_or_init(|| Box::new(Digest::of_parts(&[&self.author.0, &self.payload])))
     }
 
     /// The line of JSON; `None` if no newline ends it within [`RECORD_HEADER`] bytes.
-    #[must_use]
     pub fn header(&self) -> Option<&[u8]> {
         self.payload.get(..self.header_end()?)
     }
 
     /// The bytes after the line of JSON; empty if there is no such line.
-    #[must_use]
     pub fn body(&self) -> &[u8] {
         self.header_end().and_then(|end| self.payload.get(end + 1..)).unwrap_or_default()
     }
@@ -111,14 +107,12 @@ impl Record {
 
     /// Whether a newline ends the line of JSON within [`RECORD_HEADER`] bytes, and the body has at most [`RECORD_BODY`]
     /// bytes.
-    #[must_use]
     pub fn is_well_formed(&self) -> bool {
         self.header_end().is_some() && self.body().len() <= RECORD_BODY
     }
 
     /// Whether the record has a valid signature of its author. `false` also if it has none, because the author signed
     /// the [`Forward`] instead.
-    #[must_use]
     pub fn is_signed(&self) -> bool {
         self.signature.is_some_and(|signature| verify(&self.author, RECORD_TYPE, &self.payload, &signature))
     }
@@ -127,7 +121,6 @@ impl Record {
 /// The payload that a node signs for the records that it forwards.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardPayload {
-    /// The cluster that the forward is for.
     #[n(0)]
     pub cluster: ClusterId,
     /// Random bytes, so that no two forwards are the same.
@@ -143,7 +136,6 @@ pub struct ForwardPayload {
 
 impl ForwardPayload {
     /// The bytes that are signed.
-    #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         // Writing to memory does not fail.
         minicbor::to_vec(self).unwrap_or_default()
@@ -198,18 +190,12 @@ impl core::error::Error for ForwardError {}
 
 impl Forward {
     /// Decodes the payload that the node signed.
-    ///
-    /// # Errors
-    /// [`ForwardError::Malformed`].
     pub fn decode_payload(&self) -> Result<ForwardPayload, ForwardError> {
         minicbor::decode(&self.payload).map_err(|_| ForwardError::Malformed)
     }
 
     /// Checks the node's signature, and that the forward is for this cluster and names exactly these records. Each
     /// record must be signed by its author. Only the forwarding node's own records need no signature.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check(&self, cluster: &ClusterId, records: &[&Record]) -> Result<ForwardPayload, ForwardError> {
         let forwarded = self.decode_payload()?;
         if forwarded.cluster != *cluster {

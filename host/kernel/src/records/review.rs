@@ -9,8 +9,8 @@ use alloc::{format, vec};
 
 use super::certificate::Verdict;
 use super::order::{Batch, BatchContents};
-use crate::base::id::{Digest, NodeId};
 use crate::policies::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
+use crate::{Digest, NodeId};
 
 /// The code of a record on which the policy fails: the host refuses the record. No policy may return this code.
 pub const POLICY_FAULT: u16 = u16::MAX;
@@ -47,7 +47,6 @@ pub struct BatchContext {
 pub struct Review<'a> {
     /// Config: JSON, keys sorted, no spaces, as it was hashed.
     pub config: &'a str,
-    /// The batch.
     pub context: BatchContext,
     /// Its records, in order.
     pub records: &'a [ReviewedRecord<'a>],
@@ -55,7 +54,6 @@ pub struct Review<'a> {
 
 impl Review<'_> {
     /// Bytes of all bodies.
-    #[must_use]
     pub fn bytes(&self) -> usize {
         self.records.iter().map(|record| record.body.len()).sum()
     }
@@ -63,7 +61,6 @@ impl Review<'_> {
 
 impl Batch {
     /// The batch as the signing policy sees it.
-    #[must_use]
     pub const fn context(&self) -> BatchContext {
         BatchContext { batch: self.number, round: self.round.0, ordered_ms: self.ordered_ms, set_size: self.set_size }
     }
@@ -71,7 +68,6 @@ impl Batch {
 
 impl BatchContents {
     /// The records as the signing policy sees them. They must be those of `batch`, whose digests are used.
-    #[must_use]
     pub fn reviewed(&self, batch: &Batch) -> Vec<ReviewedRecord<'_>> {
         (batch.first_sequence..)
             .zip(self.records.iter().zip(&batch.records))
@@ -87,9 +83,6 @@ impl BatchContents {
 }
 
 /// Checks the shape of an answer: one code per record, each 0 or the code of a reason that `describe` lists.
-///
-/// # Errors
-/// The fault.
 pub fn check_verdicts(codes: &[u16], records: usize, description: &Description) -> Result<(), Fault> {
     check_lengths(&[("verdicts", codes.len())], records)?;
     check_reason_codes(codes, description)
@@ -136,7 +129,6 @@ fn review_checked(policy: &dyn Policy, review: &Review<'_>) -> Evaluation<Vec<u1
 }
 
 /// Converts a batch's codes to verdicts. `reasons`: the policy's texts. `None` if a code has no text.
-#[must_use]
 pub fn verdicts(codes: &[u16], reasons: &[String]) -> Option<Vec<Verdict>> {
     let verdict = |code: &u16| match *code {
         0 => Some(Verdict::Signed),
@@ -157,7 +149,6 @@ const SAMPLE: [&[u8]; 5] = [
 
 /// A small batch on which every signing policy runs before it may be staged. The bodies are empty, JSON, text, binary
 /// data, and as long as the limit allows.
-#[must_use]
 pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
     let context = BatchContext { batch: 7, round: 100, ordered_ms: 1_767_225_600_000, set_size: 4 };
     let record = |(at, body): (usize, &'static &'static [u8])| ReviewedRecord {

@@ -12,11 +12,9 @@ use super::order::Batch;
 use super::review::{POLICY_FAULT_REASON, verdicts};
 use super::sealed_batch::Proofs;
 use super::tree;
-use crate::base::id::{ClusterId, Digest, LogIndex, NodeId, Signature};
-use crate::machine::outcome::{ClusterEvent, Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
+use crate::{ClusterEvent, ClusterId, Digest, Effects, LogIndex, NodeId, Rejection, Reply, RowWrite, Signature, State};
 
-/// Seals a batch: [`Command::Seal`](crate::machine::command::Command::Seal).
+/// Seals a batch: [`Command::Seal`](crate::Command::Seal).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Seal {
     #[n(0)]
@@ -64,7 +62,6 @@ pub struct StoredSeal {
 
 impl StoredSeal {
     /// The decision about each record.
-    #[must_use]
     pub fn verdicts(&self) -> Vec<Verdict> {
         let verdict = |code: &u16| match self.reasons.iter().find(|(known, _)| known == code) {
             Some((_, reason)) => Verdict::Refused(reason.clone()),
@@ -76,7 +73,6 @@ impl StoredSeal {
 
 impl Batch {
     /// The attestation of the batch's current attempt with this root, for this version of the set.
-    #[must_use]
     pub fn attestation(&self, cluster: &ClusterId, set_version: u64, root: Digest) -> Attestation {
         Attestation {
             cluster: cluster.clone(),
@@ -91,7 +87,6 @@ impl Batch {
     }
 
     /// Its certificate; `None` while it is not sealed.
-    #[must_use]
     pub fn certificate(&self, cluster: &ClusterId) -> Option<Certificate> {
         let sealed = self.sealed.as_ref()?;
         let attestation = self.attestation(cluster, sealed.set_version, sealed.root);
@@ -99,7 +94,6 @@ impl Batch {
     }
 
     /// The proofs of its records; `None` while it is not sealed, and after its digests have been dropped.
-    #[must_use]
     pub fn proofs(&self, cluster: &ClusterId) -> Option<Proofs> {
         let (sealed, certificate) = (self.sealed.as_ref()?, self.certificate(cluster)?);
         let verdicts = sealed.verdicts();
@@ -111,7 +105,6 @@ impl Batch {
 impl State {
     /// The attestation of a batch with these codes. `None` if the policy does not have a code, or if the numbers of
     /// codes and records differ.
-    #[must_use]
     pub fn attestation(&self, batch: &Batch, codes: &[u16]) -> Option<Attestation> {
         let reasons = self.policies.get(&batch.policy).map_or(&[][..], |row| &row.description.reasons);
         let verdicts = verdicts(codes, reasons).filter(|verdicts| verdicts.len() == batch.records.len())?;

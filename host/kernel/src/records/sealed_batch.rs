@@ -10,7 +10,7 @@ use super::certificate::{Certificate, Proof, ProofError, Verdict, leaves};
 use super::record::Record;
 use super::tree::{self, Tree};
 use super::witness::VerifiedSignatures;
-use crate::base::id::{Digest, LogIndex, NodeId};
+use crate::{Digest, LogIndex, NodeId};
 
 /// A sealed batch with its certificate, verdicts and records.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -38,17 +38,11 @@ pub struct SealedBatch {
 impl SealedBatch {
     /// Checks that a quorum of the validator set signed these records with these verdicts. The signatures do not cover
     /// the log indexes and the time.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
         self.check_with(set, quorum, &VerifiedSignatures::default())
     }
 
     /// Like [`SealedBatch::check`], with the same result, but does not verify a signature a second time.
-    ///
-    /// # Errors
-    /// The first invalid part.
     pub fn check_with(
         &self,
         set: &BTreeSet<NodeId>,
@@ -65,19 +59,16 @@ impl SealedBatch {
         self.certificate.check_with(set, quorum, verified)
     }
 
-    #[must_use]
     pub const fn number(&self) -> u64 {
         self.certificate.attestation.batch
     }
 
     /// Sequence number of the first record.
-    #[must_use]
     pub const fn first_sequence(&self) -> u64 {
         self.certificate.attestation.first_sequence
     }
 
     /// The proofs of its records.
-    #[must_use]
     pub fn proofs(&self) -> Proofs {
         Proofs::new(self.certificate.clone(), self.verdicts.clone(), self.leaves())
     }
@@ -101,7 +92,6 @@ impl Proofs {
     }
 
     /// The proof of the record at an index; `None` if there is no such record.
-    #[must_use]
     pub fn proof(&self, index: u32) -> Option<Proof> {
         let path = self.tree.path(index as usize)?;
         let verdict = self.verdicts.get(index as usize)?.clone();

@@ -16,15 +16,13 @@ use super::review::POLICY_FAULT;
 use super::seal::Seal;
 use super::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected, least_quorum};
 use crate::base::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, pae};
-use crate::base::id::{ClusterId, Digest, NodeId, RoundId, Signature};
 use crate::base::random::Random;
-use crate::base::units::Points;
-use crate::machine::command::{Amount, Claim, Command, Compensation, Join, Operation, SettingChange, Transfer};
-use crate::machine::outcome::{Rejection, Reply, RowWrite, Transferred};
-use crate::machine::settings::Settings;
 use crate::policies::decide::Slot;
 use crate::scripts::world::{START_MS, SimulatedRound, World, policy};
-use crate::testing;
+use crate::{
+    Amount, Claim, ClusterId, Command, Compensation, Digest, Join, NodeId, Operation, Points, Rejection, Reply,
+    RoundId, RowWrite, SettingChange, Settings, Signature, Transfer, Transferred, testing,
+};
 
 fn key(number: u8) -> SigningKey {
     SigningKey::from_bytes(&[number; 32])

@@ -5,10 +5,9 @@
 
 use alloc::vec::Vec;
 
-use crate::base::id::Digest;
+use crate::Digest;
 
 /// The hash of a leaf.
-#[must_use]
 pub fn leaf(bytes: &[u8]) -> Digest {
     Digest::of_parts(&[&[0], bytes])
 }
@@ -31,7 +30,6 @@ pub struct Tree {
 
 impl Tree {
     /// Builds the tree over the hashes of leaves.
-    #[must_use]
     pub fn new(leaves: Vec<Digest>) -> Self {
         let mut levels = Vec::from([leaves]);
         while let Some(level) = levels.last().filter(|level| level.len() > 1) {
@@ -48,13 +46,11 @@ impl Tree {
     }
 
     /// The root; without leaves, the hash of an empty string.
-    #[must_use]
     pub fn root(&self) -> Digest {
         self.levels.last().and_then(|level| level.first()).copied().unwrap_or_else(|| Digest::of(&[]))
     }
 
     /// The sibling hashes from a leaf up to the root; `None` if there is no such leaf.
-    #[must_use]
     pub fn path(&self, mut index: usize) -> Option<Vec<Digest>> {
         self.levels.first()?.get(index)?;
         let mut path = Vec::new();
@@ -67,14 +63,12 @@ impl Tree {
 }
 
 /// The root over the hashes of leaves; without leaves, the hash of an empty string.
-#[must_use]
 pub fn root(leaves: Vec<Digest>) -> Digest {
     Tree::new(leaves).root()
 }
 
 /// Computes the root from a leaf, its index among `count` leaves and its path; `None` if the path's length does not
 /// match `index` and `count`.
-#[must_use]
 pub fn root_of(leaf: Digest, index: usize, count: usize, path: &[Digest]) -> Option<Digest> {
     if index >= count {
         return None;

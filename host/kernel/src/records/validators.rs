@@ -11,19 +11,17 @@ use minicbor::{Decode, Encode};
 
 use super::certificate::Attestation;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
-use crate::base::id::{Digest, Genesis, NodeId, Signature, is_name};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, PolicyEventKind, Rejection, Reply, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
+use crate::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Genesis, NodeId, PolicyEventKind, Rejection, Reply,
+    RowWrite, Signature, State, is_name,
+};
 
 /// A validator in the set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Validator {
-    /// Its key.
     #[n(0)]
     pub node: NodeId,
     /// Its display name.
@@ -72,14 +70,11 @@ pub struct EarlierSets {
 }
 
 impl Validators {
-    /// The keys of the validators in the set.
-    #[must_use]
     pub fn keys(&self) -> BTreeSet<NodeId> {
         self.set.iter().map(|validator| validator.node).collect()
     }
 
     /// The keys of the set with this version; `None` if the version never existed or is no longer stored.
-    #[must_use]
     pub fn of_version(&self, version: u64) -> Option<BTreeSet<NodeId>> {
         let set = self.sets.iter().rev().find(|(number, _)| *number == version);
         set.map(|(_, keys)| keys.iter().copied().collect())
@@ -109,7 +104,6 @@ impl Validators {
     }
 
     /// The validator with this key.
-    #[must_use]
     pub fn get(&self, node: &NodeId) -> Option<&Validator> {
         self.set.iter().find(|validator| validator.node == *node)
     }
@@ -117,7 +111,6 @@ impl Validators {
 
 /// The least number of signatures that makes a quorum of `n` validators: more than two thirds. While fewer than a third
 /// of the validators are faulty, any two quorums share an honest one.
-#[must_use]
 pub const fn least_quorum(n: usize) -> usize {
     2 * n / 3 + 1
 }
@@ -192,9 +185,6 @@ impl core::error::Error for EvidenceError {}
 
 impl Evidence {
     /// Returns both attestations if they prove equivocation: two roots for the same cluster, batch and attempt.
-    ///
-    /// # Errors
-    /// [`EvidenceError`].
     pub fn check(&self) -> Result<(Attestation, Attestation), EvidenceError> {
         let read = |attested: &SignedAttestation| minicbor::decode::<Attestation>(&attested.payload);
         let (Ok(first), Ok(second)) = (read(&self.first), read(&self.second)) else {
@@ -219,7 +209,6 @@ impl Evidence {
 impl State {
     /// Number of signatures that seal a batch: the setting `records.quorum`, but at least [`least_quorum`], and at most
     /// the number of validators.
-    #[must_use]
     pub fn quorum(&self) -> usize {
         let n = self.validators.set.len();
         let wanted = usize::try_from(self.meta.settings.quorum).unwrap_or(n);

@@ -4,9 +4,9 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::base::id::{NodeId, Signature};
 use crate::records::certificate::{Attestation, Certificate};
 use crate::records::validators::{Evidence, SignedAttestation};
+use crate::{NodeId, Signature};
 
 /// Maximum number of stored attestations. When it is reached, attestations of the oldest batch are dropped first. It
 /// is enough for 64 validators and 64 batches: the maximum size of a set, and the maximum of `records.handed_out`.
@@ -49,13 +49,11 @@ impl Witness {
     }
 
     /// Whether any validator signed another root for the same batch and attempt.
-    #[must_use]
     pub fn has_conflict(&self, expected: &Attestation) -> bool {
         self.of_attempt(expected).any(|(_, (attestation, _))| attestation.root != expected.root)
     }
 
     /// The stored signatures for the same batch and attempt.
-    #[must_use]
     pub fn verified_signatures(&self, attestation: &Attestation) -> VerifiedSignatures {
         VerifiedSignatures(self.of_attempt(attestation).map(|(node, signed)| (node, signed.clone())).collect())
     }
@@ -66,7 +64,6 @@ impl Witness {
     }
 
     /// Evidence against validators that signed this certificate and another root before.
-    #[must_use]
     pub fn detect_equivocation(&self, certificate: &Certificate) -> Vec<Evidence> {
         let signatures = certificate.signatures.iter();
         let evidence_against =
@@ -95,8 +92,8 @@ mod tests {
 
     use super::*;
     use crate::base::envelope::{ATTESTATION_TYPE, pae};
-    use crate::base::id::{ClusterId, Digest, Genesis};
     use crate::records::certificate::ProofError;
+    use crate::{ClusterId, Digest, Genesis};
 
     struct Key(SigningKey);
 

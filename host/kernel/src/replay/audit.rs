@@ -15,13 +15,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt;
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
-use crate::machine::command::{Command, Settle};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Outcome, Rejection, RowWrite};
-use crate::machine::state::State;
 use crate::points::statement::{Statement, StatementTree};
 use crate::policies::decide::Policy;
+use crate::{Command, Digest, FeatureLevel, LogIndex, NodeId, Outcome, Rejection, RoundId, RowWrite, Settle, State};
 
 mod compare;
 mod cosigner;
@@ -39,9 +35,6 @@ const DERIVED_STATEMENTS: usize = 4_096;
 /// Provides compiled policies.
 pub trait Policies {
     /// A policy of `state`, ready to run.
-    ///
-    /// # Errors
-    /// Why the policy cannot run on this machine.
     fn get(&mut self, state: &State, policy: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>>;
 }
 
@@ -209,7 +202,6 @@ pub struct Auditor {
 impl Auditor {
     /// Starts from the empty state, or from a trusted one. The first settlement after a trusted state is trusted too,
     /// because its round may have opened before that state.
-    #[must_use]
     pub fn new(state: State) -> Self {
         Self {
             trusted_until: if state.is_created() { state.meta.settled.next() } else { RoundId(0) },
@@ -223,19 +215,16 @@ impl Auditor {
     }
 
     /// The derived state.
-    #[must_use]
     pub const fn state(&self) -> &State {
         &self.state
     }
 
     /// Settlements up to this round are applied without a check; 0 = all are checked.
-    #[must_use]
     pub const fn trusted_until(&self) -> RoundId {
         self.trusted_until
     }
 
     /// The work so far.
-    #[must_use]
     pub const fn totals(&self) -> Totals {
         self.totals
     }
@@ -263,9 +252,6 @@ impl Auditor {
     }
 
     /// Applies the next command of the log.
-    ///
-    /// # Errors
-    /// [`Stop`].
     pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<Outcome, Stop> {
         let meta = &self.state.meta;
         if meta.level > FeatureLevel::NEWEST {

@@ -18,14 +18,11 @@ pub use score::{Exclusions, MemberScore, Sample, Score};
 use trace::TraceCluster;
 pub use trace::{Trace, TraceRound};
 
-use crate::base::id::{Digest, LogIndex, NodeId};
-use crate::machine::command::Command;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::QueueState;
 use crate::policies::PolicyRow;
 use crate::replay::shadow::{Shadow, is_about_records};
 use crate::replay::simulation::{Decide, Rules};
+use crate::{Command, Digest, LogIndex, NodeId, Settings, State};
 
 /// The input of a trial.
 #[derive(Clone, Debug)]
@@ -41,7 +38,6 @@ pub enum Step {
 
 impl Step {
     /// Whether the step tries to settle a round, and so needs policies.
-    #[must_use]
     pub fn is_round(&self) -> bool {
         match self {
             Self::Entry(_, command) => matches!(**command, Command::Settle(_)),
@@ -67,19 +63,16 @@ enum Cluster {
 
 impl Trial {
     /// Scores the decisions that the cluster really made after `state`.
-    #[must_use]
     pub fn recorded(state: State, score: Score) -> Self {
         Self { cluster: Cluster::Recorded(Box::new(state)), rules: Rules::default(), score }
     }
 
     /// Lets a policy decide the rounds of history after `state`.
-    #[must_use]
     pub fn on_history(state: State, (policy, row): (Digest, &PolicyRow), rules: Rules, score: Score) -> Self {
         Self { cluster: Cluster::Shadow(Box::new(Shadow::begin(state, row.slot, policy, row))), rules, score }
     }
 
     /// Lets policies decide the rounds of a trace, at most one for each slot. The steps bring the rounds after `first`.
-    #[must_use]
     pub fn on_trace(
         (trace, first): (&Trace, &TraceRound),
         settings: Settings,
@@ -91,12 +84,10 @@ impl Trial {
     }
 
     /// The result so far.
-    #[must_use]
     pub const fn score(&self) -> &Score {
         &self.score
     }
 
-    #[must_use]
     pub fn state(&self) -> &State {
         match &self.cluster {
             Cluster::Recorded(state) => state,
@@ -106,20 +97,17 @@ impl Trial {
     }
 
     /// The comparison with reality, if a policy is tried on history.
-    #[must_use]
     pub fn shadow(&self) -> Option<&Shadow> {
         if let Cluster::Shadow(shadow) = &self.cluster { Some(shadow) } else { None }
     }
 
     /// Whether the active policies of [`Trial::state`] decide the next round.
-    #[must_use]
     pub const fn runs_policies(&self) -> bool {
         !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
     }
 
     /// A copy that continues without the guard, if `next` is a suspect round. Until the first such round the guard makes
     /// no difference, so one trial serves for both cases.
-    #[must_use]
     pub fn fork_without_guard(&self, next: &Step) -> Option<Self> {
         let is_suspect = match (next, &self.cluster) {
             (Step::Entry(_, command), _) => {

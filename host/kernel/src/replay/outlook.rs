@@ -11,15 +11,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::format::format_duration;
-use crate::base::id::{Digest, NodeId};
-use crate::base::standing::Standing;
-use crate::machine::outcome::RoundRecord;
-use crate::machine::state::State;
 use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{Policy, Slot};
 use crate::replay::simulation::{Rules, SortedLookup, record};
 use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
+use crate::{Digest, NodeId, RoundRecord, Standing, State};
 
 /// Maximum number of rounds that a policy is run forward.
 pub const OUTLOOK_ROUNDS: u32 = 64;
@@ -57,7 +54,6 @@ pub struct Outlook {
 
 impl Outlook {
     /// The early warning for a member that is missing; `None` if the policy will neither suspend nor ban it.
-    #[must_use]
     pub fn warning(&self) -> Option<Warning> {
         let exclusions = self.thresholds.iter().filter(|threshold| threshold.standing.is_excluded());
         let last = exclusions.clone().next_back();
@@ -94,7 +90,6 @@ impl Outlook {
     }
 
     /// The held standing, if the member does not reach it within the outlook.
-    #[must_use]
     pub fn lasting_hold(&self) -> Option<Standing> {
         self.held.filter(|held| self.thresholds.last().is_none_or(|last| held.is_worse_than(last.standing)))
     }
@@ -103,7 +98,6 @@ impl Outlook {
 impl State {
     /// Whether a member was down in the last round, and that counted. Only such members get an early warning: most
     /// warnings to members that are back do not come true.
-    #[must_use]
     pub fn is_missing(&self, member: &Member) -> bool {
         !self.meta.suspect && member.hot.queue_state == QueueState::Queued && member.hot.presence == Presence::Down
     }
@@ -121,7 +115,6 @@ pub struct Projection {
 
 impl Projection {
     /// Copies the state. `None` if there is no ban policy, or if `stays_away` selects no member that will be judged.
-    #[must_use]
     pub fn gather(state: &State, stays_away: impl Fn(&NodeId, &Member) -> bool) -> Option<Self> {
         let (policy, _) = state.active(Slot::Ban)?;
         let away = state.queued().filter(|(node, member)| stays_in_queue(member) && stays_away(node, member));

@@ -14,17 +14,15 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::command::{Amount, Claim, Command, OperateOnce, Operation, Settle};
-use crate::machine::outcome::{Outcome, Rejection, RoundRecord, RowWrite};
-use crate::machine::state::{Meta, Mode, State};
 use crate::members::Member;
 use crate::members::admission::Terms;
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Fault, Slot, presence};
 use crate::replay::simulation::{Decide, Rules, SortedLookup, record};
+use crate::{
+    Amount, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, OperateOnce, Operation, Outcome, Points, Rejection,
+    RoundId, RoundRecord, RowWrite, Settle, Standing, State,
+};
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
 pub const TALLY_MEMBERS: usize = 10_000;
@@ -113,7 +111,6 @@ pub struct MemberDifference {
 /// The differences in one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoundDifference {
-    /// The round's number.
     pub round: RoundId,
     /// Number of members that got different points in the simulation.
     pub differing_points: u32,
@@ -131,7 +128,6 @@ impl Shadow {
     /// Starts a shadow from `state`, the cluster's state after any log entry. In the simulation, `policy` decides from
     /// the next settlement on. It takes over the active policy's memory under the same conditions as in a real
     /// activation. `state` need not contain the bytes of components.
-    #[must_use]
     pub fn begin(state: State, slot: Slot, policy: Digest, row: &PolicyRow) -> Self {
         let mut shadow = Self { slot, policy: Some(policy), ..Self::with_policies_of_log(state) };
         shadow.simulated.activate_candidate(slot, policy, row);
@@ -155,31 +151,26 @@ impl Shadow {
         }
     }
 
-    #[must_use]
     pub const fn slot(&self) -> Slot {
         self.slot
     }
 
     /// The policy that is shadowed.
-    #[must_use]
     pub fn policy(&self) -> Digest {
         self.policy.unwrap_or_default()
     }
 
     /// Index of the last log entry that the shadow applied.
-    #[must_use]
     pub const fn applied(&self) -> LogIndex {
         self.real.meta.applied
     }
 
     /// The last settled round that the shadow applied.
-    #[must_use]
     pub const fn settled(&self) -> RoundId {
         self.real.meta.settled
     }
 
     /// The differences so far.
-    #[must_use]
     pub const fn tally(&self) -> &Tally {
         &self.tally
     }
@@ -190,7 +181,6 @@ impl Shadow {
     }
 
     /// Name of a member; empty if it has none or was forgotten.
-    #[must_use]
     pub fn name(&self, node: &NodeId) -> &str {
         self.real.members.get(node).map_or("", |member| &member.profile.name)
     }

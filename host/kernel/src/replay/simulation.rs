@@ -9,16 +9,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::iter::Peekable;
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
-use crate::base::standing::Standing;
-use crate::machine::command::{AuthMethod, Command, Operate, Operation, Settle};
-use crate::machine::outcome::{Outcome, RoundRecord, RowWrite};
-use crate::machine::state::{Effects, Meta, Mode, State};
 use crate::members::{Member, QueueState};
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, presence};
 use crate::policies::{PolicyRow, ScheduledActivation};
 use crate::round::{Bits, Indexed, Presence, Report, fact};
+use crate::{
+    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, NodeId, Operate, Operation, Outcome, RoundId,
+    RoundRecord, RowWrite, Settle, Standing, State,
+};
 
 /// Runs the active policies of a simulation on their inputs, and builds the settlement.
 pub type Decide<'a> = dyn FnMut(DecisionInputs) -> Settle + 'a;
@@ -120,7 +119,6 @@ impl Member {
     }
 
     /// Whether a banned member is missing for another reason than its ban: it was down before, or has not returned.
-    #[must_use]
     pub fn is_missing_despite_ban(&self, meta: &Meta) -> bool {
         let hot = &self.hot;
         let is_by_policy = self.profile.decided_by.is_some();
@@ -139,7 +137,6 @@ impl Member {
 
 impl Report {
     /// Reorders the report for another queue. Members that are missing from the report are unknown.
-    #[must_use]
     pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
         let mut positions = SortedLookup::new(order.iter().zip(0..));
         let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();

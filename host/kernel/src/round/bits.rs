@@ -16,31 +16,26 @@ pub struct Bits {
 
 impl Bits {
     /// Bits that are all zero.
-    #[must_use]
     pub fn zeros(len: usize) -> Self {
         Self { len: u32::try_from(len).unwrap_or(u32::MAX), bytes: vec![0; len.div_ceil(8)] }
     }
 
     /// Number of bits.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.len as usize
     }
 
     /// Whether there are no bits.
-    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
     /// Whether there are `len` bits, and the stored bytes fit this length. Decoded values may be invalid.
-    #[must_use]
     pub fn is_well_formed(&self, len: usize) -> bool {
         self.len() == len && self.bytes.len() == len.div_ceil(8)
     }
 
     /// Bit `at`; false beyond the end.
-    #[must_use]
     pub fn get(&self, at: usize) -> bool {
         at < self.len() && self.bytes.get(at / 8).is_some_and(|byte| byte & (1 << (at % 8)) != 0)
     }
@@ -55,19 +50,16 @@ impl Bits {
     }
 
     /// Whether all bits that are set here are also set in `other`.
-    #[must_use]
     pub fn is_subset(&self, other: &Self) -> bool {
         self.bytes.iter().zip(&other.bytes).all(|(a, b)| a & !b == 0)
     }
 
     /// Whether no bit is set in both.
-    #[must_use]
     pub fn is_disjoint(&self, other: &Self) -> bool {
         self.bytes.iter().zip(&other.bytes).all(|(a, b)| a & b == 0)
     }
 
     /// Number of bits that are set.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.bytes.iter().map(|byte| byte.count_ones() as usize).sum()
     }

@@ -26,7 +26,6 @@ pub struct Draw {
 impl Draw {
     /// Derives the values from the SHA-256 of the word `pingward`, the secret, the round, its term and the member's
     /// position in the queue. All numbers are little endian.
-    #[must_use]
     pub fn of(secret: &[u8; 16], open: &OpenRound, position: u32, second_ping_bp: u64) -> Self {
         let mut hasher = Hasher::default();
         hasher.update(b"pingward");
@@ -56,7 +55,6 @@ pub struct PlannedPing {
 
 /// All pings of a round over `len` members, in the order in which they are sent. The time `span_us` has `len` equal
 /// slots. Each slot contains the first ping of one member, in a shuffled order. Second pings can fall anywhere.
-#[must_use]
 pub fn schedule(
     secret: &[u8; 16],
     open: &OpenRound,

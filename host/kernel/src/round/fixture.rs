@@ -4,11 +4,8 @@ use ed25519_dalek::{Signer as _, SigningKey};
 
 use super::*;
 use crate::base::envelope::{PARTIAL_TYPE, pae};
-use crate::base::id::{MemberNumber, NodeId, ProtocolVersion, Signature};
-use crate::machine::command::{Ip, Super};
-use crate::machine::state::State;
 use crate::members::{Hot, Member, Profile, QueueState};
-use crate::testing;
+use crate::{Ip, MemberNumber, NodeId, ProtocolVersion, Signature, State, Super, testing};
 
 pub(crate) fn key(seat: u8) -> SigningKey {
     SigningKey::from_bytes(&[seat + 1; 32])

@@ -13,16 +13,12 @@
 
 use super::merge::bit;
 use super::{GuardResult, Presence, Report, cause, fact};
-use crate::base::id::{RoundId, Seat, Term};
 use crate::base::limits::{SEATS, SUSPECT_LAG_DIVISOR};
-use crate::base::units::BasisPoints;
 use crate::checks::result::CheckOutcome;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
+use crate::{BasisPoints, RoundId, Seat, Settings, State, Term};
 
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
 /// has is ignored.
-#[must_use]
 pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     let settings = &state.meta.settings;
     let mut result = GuardResult { term_before: state.meta.settled_term, ..GuardResult::default() };
@@ -85,7 +81,6 @@ impl SeatChecks {
 }
 
 /// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].
-#[must_use]
 pub fn causes(result: &GuardResult, term: Term, settings: &Settings) -> u8 {
     let reached = |part: u32, whole: u32, share_bp: u64, min: u64| {
         let share = BasisPoints(u32::try_from(share_bp).unwrap_or(u32::MAX));

@@ -18,16 +18,13 @@ use super::merge::{self, PartialError};
 use super::opening::RoundOpener;
 use super::walk::Timing;
 use super::{OpenRound, PartialReport, Report, SignedPartialReport};
-use crate::base::id::{NodeId, RoundId, Seat, Term};
-use crate::machine::features::FeatureLevel;
-use crate::machine::state::State;
+use crate::{FeatureLevel, NodeId, RoundId, Seat, State, Term};
 
 /// The leader's next action.
 #[derive(Clone, Debug)]
 pub enum LeaderStep {
     /// Send this to every super, including this one.
     Open {
-        /// The round.
         open: OpenRound,
         /// The queue to walk.
         queue: Arc<[NodeId]>,
@@ -41,7 +38,6 @@ pub enum LeaderStep {
 /// A round that is ready to merge: all partial reports arrived, or the deadline has passed.
 #[derive(Clone, Debug)]
 pub struct MergeInput {
-    /// The round.
     pub open: OpenRound,
     /// The queue that was walked.
     pub queue: Arc<[NodeId]>,
@@ -54,14 +50,12 @@ pub struct MergeInput {
 impl MergeInput {
     /// Merges the partial reports, and adds the guard's result. `state` is the state that was passed to
     /// [`LeaderRounds::step`], or a later one in which no further round is settled.
-    #[must_use]
     pub fn merge(&self, state: &State) -> Report {
         merge::merge(state, &self.open, &self.queue, &self.partials)
     }
 
     /// The feature level to which the cluster can be raised, because every voting super supports it; `None` if there is
     /// none.
-    #[must_use]
     pub fn supported_level(&self, state: &State) -> Option<FeatureLevel> {
         let level_of =
             |seat: Seat| self.partials.iter().find(|partial| partial.seat == seat).map(|partial| partial.level);
@@ -92,14 +86,12 @@ pub struct LeaderRounds {
 }
 
 impl LeaderRounds {
-    /// Call this when the [`Command::StartTerm`](crate::machine::command::Command::StartTerm) of `term` is applied. The
+    /// Call this when the [`Command::StartTerm`](crate::Command::StartTerm) of `term` is applied. The
     /// first [`LeaderRounds::step`] opens the first round.
-    #[must_use]
     pub const fn new(term: Term, now_us: u64) -> Self {
         Self { opening: RoundOpener::new(term, now_us), rounds: VecDeque::new() }
     }
 
-    #[must_use]
     pub const fn term(&self) -> Term {
         self.opening.term()
     }
@@ -142,7 +134,6 @@ impl LeaderRounds {
 
     /// When [`LeaderRounds::step`] must be called next without a new event, µs; `None` while everything waits for a
     /// settlement or for policies.
-    #[must_use]
     pub fn next_due_us(&self, settled: RoundId) -> Option<u64> {
         let opens = self.opening.due_us(settled);
         let first = self.rounds.iter().find(|round| round.open.round == settled.next() && !round.is_settling);
@@ -150,9 +141,6 @@ impl LeaderRounds {
     }
 
     /// Stores a partial report.
-    ///
-    /// # Errors
-    /// The reason for rejecting it.
     pub fn add_partial(&mut self, signed: SignedPartialReport, state: &State) -> Result<(), PartialError> {
         let partial = merge::check(&signed, state)?;
         let Some(round) = self.rounds.iter_mut().find(|round| round.open == partial.open) else {

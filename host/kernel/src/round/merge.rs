@@ -38,14 +38,11 @@ use super::{
     Bits, Indexed, OpenRound, PartialReport, Presence, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard,
 };
 use crate::base::envelope::{PARTIAL_TYPE, verify};
-use crate::base::id::{ClusterId, NodeId, RoundId, Seat};
 use crate::base::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
-use crate::base::standing::Standing;
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::{Hot, Member, QueueState, is_printable};
+use crate::{ClusterId, NodeId, RoundId, Seat, Settings, Standing, State};
 
 /// The reason for rejecting a partial report. The leader then treats the report as missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,9 +107,6 @@ impl fmt::Display for PartialError {
 impl core::error::Error for PartialError {}
 
 /// Checks who signed a partial report, and that it belongs to this cluster.
-///
-/// # Errors
-/// The first check that fails.
 pub fn check(signed: &SignedPartialReport, state: &State) -> Result<PartialReport, PartialError> {
     check_signer(signed, &state.meta.seats, &state.meta.cluster)
 }
@@ -141,9 +135,6 @@ pub(crate) fn check_signer(
 }
 
 /// Checks that columns and lists are valid and fit a queue of `len` members.
-///
-/// # Errors
-/// [`PartialError::Length`] with the first column or list that fails.
 pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialError> {
     fn fits<T>(list: &[Indexed<T>], len: usize) -> bool {
         list.is_sorted_by(|a, b| a.index < b.index) && list.last().is_none_or(|last| (last.index as usize) < len)
@@ -169,7 +160,6 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
 /// settlement of `open.base`, which the supers walked. The merged report follows the queue of `state`, in which the
 /// previous round is the last settled one. Every partial report must have passed [`check`] and [`check_lengths`], with
 /// at most one per seat.
-#[must_use]
 pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[PartialReport]) -> Report {
     let mut partials: Vec<&PartialReport> = partials.iter().collect();
     partials.sort_by_key(|partial| partial.seat);
@@ -240,14 +230,12 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
 }
 
 /// Length of a grace period in rounds: the setting, but at least twice the reconnect spread.
-#[must_use]
 pub fn grace_rounds(settings: &Settings, spread_ms: u64) -> u64 {
     let spread_ms = spread_ms.min(RECONNECT_SPREAD_MS);
     settings.grace_rounds.max((2 * spread_ms).div_ceil(settings.interval_ms.max(1)))
 }
 
 /// Maximum number of trusted rounds in a row in which a member's absence is excused.
-#[must_use]
 pub fn reconnect_rounds(grace_rounds: u64) -> u64 {
     grace_rounds.saturating_mul(RECONNECT_GRACES).max(LOAD_GRACE_ROUNDS.into())
 }
@@ -274,7 +262,6 @@ impl Grace {
 
 /// The report on a seat, without round trips. Decides whether the seat's grace period begins, continues or ends in this
 /// round.
-#[must_use]
 pub fn seat_report(
     row: &SeatRow,
     partial: Option<&PartialReport>,

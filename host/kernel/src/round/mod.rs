@@ -39,10 +39,10 @@ pub use bits::Bits;
 use minicbor::{Decode, Encode};
 pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 
-use crate::base::id::{RoundId, Seat, Term};
 use crate::checks::CheckMode;
 use crate::checks::report::CheckReport;
 use crate::policies::decide::presence;
+use crate::{RoundId, Seat, Term};
 
 /// Whether a member was up in a round. Unknown must never be treated as down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -62,7 +62,6 @@ pub enum Presence {
 
 impl Presence {
     /// The code in the column `presence` that policies receive.
-    #[must_use]
     pub const fn code(self) -> u8 {
         match self {
             Self::Down => presence::DOWN,
@@ -72,7 +71,6 @@ impl Presence {
     }
 
     /// The value of a code; anything but 0 and 1 is unknown.
-    #[must_use]
     pub const fn from_code(code: u8) -> Self {
         match code {
             presence::DOWN => Self::Down,
@@ -82,7 +80,6 @@ impl Presence {
     }
 
     /// The name in logs and the API; `None` for unknown, which the API shows as null.
-    #[must_use]
     pub const fn name(self) -> Option<&'static str> {
         match self {
             Self::Down => Some("down"),
@@ -145,7 +142,6 @@ pub struct Indexed<T> {
 
 impl Seat {
     /// Whether the seat is in a set that has one bit for each seat.
-    #[must_use]
     pub fn is_in(self, seats: u8) -> bool {
         seats.checked_shr(self.0.into()).is_some_and(|bits| bits & 1 == 1)
     }
@@ -159,7 +155,7 @@ pub struct SeatRow {
     pub seat: Seat,
     /// The super that has this seat.
     #[n(1)]
-    pub holder: crate::machine::command::Super,
+    pub holder: crate::Super,
     /// Whether the super's partial report of the last settled round arrived in time.
     #[n(2)]
     pub reported: bool,
@@ -183,7 +179,6 @@ impl SeatRow {
     /// Whether the leader accepts and awaits a partial report of this round from the super. That is so if the super was
     /// promoted before the round's base was settled. A later promotion does not change the seats of an open round, so
     /// an audit that repeats the merge uses the same seats.
-    #[must_use]
     pub fn takes_part(&self, open: &OpenRound) -> bool {
         self.first_base <= open.base
     }
@@ -240,7 +235,6 @@ pub struct GuardResult {
 
 impl GuardResult {
     /// Whether the round is suspect.
-    #[must_use]
     pub const fn is_suspect(&self) -> bool {
         self.causes != 0
     }
@@ -317,19 +311,16 @@ pub struct Report {
 
 impl Report {
     /// Number of members.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.presence.len()
     }
 
     /// Whether the queue was empty.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.presence.is_empty()
     }
 
     /// Whether all columns have this length. Columns of a decoded report may differ in length.
-    #[must_use]
     pub fn is_well_formed(&self, len: usize) -> bool {
         self.presence.len() == len
             && self.facts.len() == len
@@ -342,19 +333,16 @@ impl Report {
     }
 
     /// The checks, if they decide the presence of members.
-    #[must_use]
     pub fn enforced_checks(&self) -> Option<&CheckReport> {
         self.checks.as_deref().filter(|checks| checks.mode == CheckMode::Enforce)
     }
 
     /// Presence of the member at a position.
-    #[must_use]
     pub fn presence(&self, at: usize) -> Presence {
         self.presence.get(at).map_or(Presence::Unknown, |code| Presence::from_code(*code))
     }
 
     /// The lowest round trip that any super measured for the member at a position, µs; 0 = none.
-    #[must_use]
     pub fn rtt_us(&self, at: usize) -> u32 {
         let codes = self.seats.iter().filter_map(|seat| seat.rtt.get(at).copied()).filter(|code| *code != 0);
         codes.min().map_or(0, rtt_us)

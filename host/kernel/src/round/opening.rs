@@ -17,10 +17,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{OpenRound, SeatRow};
-use crate::base::id::{Digest, NodeId, RoundId, Term};
 use crate::base::limits::{IDLE_INTERVALS, STORED_QUEUES};
-use crate::machine::state::State;
 use crate::policies::decide::Slot;
+use crate::{Digest, NodeId, RoundId, State, Term};
 
 /// The reason why a leader does not open a round yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,13 +51,11 @@ pub struct RoundOpener {
 
 impl RoundOpener {
     /// Starts the term of a new leader. Its first round is due at once.
-    #[must_use]
     pub const fn new(term: Term, now_us: u64) -> Self {
         Self { term, opened: None, opened_us: now_us, due_us: now_us, prepared: true }
     }
 
     /// The leader's term.
-    #[must_use]
     pub const fn term(&self) -> Term {
         self.term
     }
@@ -69,15 +66,11 @@ impl RoundOpener {
     }
 
     /// When the next round is due, µs; `None` while it waits for a settlement or a policy.
-    #[must_use]
     pub fn due_us(&self, settled: RoundId) -> Option<u64> {
         (self.prepared && self.next(settled).since(settled) <= 2).then_some(self.due_us)
     }
 
     /// The round that may be opened now, and how long it waited after it was due, µs.
-    ///
-    /// # Errors
-    /// The condition that is not met.
     pub fn openable_round(&self, now_us: u64, state: &State) -> Result<(OpenRound, u64), WaitReason> {
         let settled = state.meta.settled;
         let round = self.next(settled);
@@ -118,7 +111,6 @@ impl RoundOpener {
 }
 
 /// The policies that decide the next two rounds: the active ones, and those that are scheduled for one of these rounds.
-#[must_use]
 pub fn needed_policies(state: &State) -> Vec<Digest> {
     let next = state.meta.settled.next();
     let policies_of = |slot: Slot| {
@@ -181,13 +173,11 @@ impl Availability {
     /// Notes that a walk is over. `lost`: nearly all followers were silent in it. Returns whether followers answer
     /// again after a walk in which nearly all were silent. The caller must then report a new opening time. This begins
     /// a grace period, in which the remaining followers can reconnect.
-    #[must_use]
     pub const fn note_walk_end(&mut self, lost: bool) -> bool {
         core::mem::replace(&mut self.lost_followers, lost) && !lost
     }
 
     /// Whether nearly all followers were silent in the last completed walk.
-    #[must_use]
     pub const fn lost_followers(&self) -> bool {
         self.lost_followers
     }
@@ -200,7 +190,6 @@ impl Availability {
     /// The largest lag that no settled report contains yet, µs. The next walk starts with this lag. So if a report is
     /// lost, the next one repeats its lag. Followers may have disconnected because of the lag, and the super gets a
     /// grace period for it only when a settled report contains it.
-    #[must_use]
     pub fn pending_lag_us(&self) -> u64 {
         self.unsettled_reports.iter().map(|(_, lag_us)| *lag_us).fold(self.unreported_lag_us, u64::max)
     }
@@ -229,13 +218,11 @@ impl Availability {
     }
 
     /// Since when this super is open, µs; `None` if it is closed.
-    #[must_use]
     pub const fn open_since_us(&self) -> Option<u64> {
         self.open_since_us
     }
 
     /// When [`Availability::update`] must be called next without a new event, µs; `None` while the super is closed.
-    #[must_use]
     pub fn due_us(&self, interval_us: u64) -> Option<u64> {
         let idle_us = interval_us.saturating_mul(IDLE_INTERVALS);
         self.open_since_us.and(self.last_round_us).map(|last_us| last_us.saturating_add(idle_us))
@@ -262,7 +249,6 @@ impl Queues {
     }
 
     /// The queue after a settlement; `None` if the settlement is not applied here yet, or is too old.
-    #[must_use]
     pub fn get(&self, base: RoundId) -> Option<&Arc<[NodeId]>> {
         self.queues.iter().find(|(round, _)| *round == base).map(|(_, queue)| queue)
     }

@@ -7,9 +7,8 @@ use minicbor::{Decode, Encode};
 
 use super::{Bits, Indexed, OpenRound};
 use crate::base::cbor::{Codec as _, impl_codec};
-use crate::base::id::{Digest, NodeId, Seat, Signature};
 use crate::checks::report::PartialChecks;
-use crate::machine::features::FeatureLevel;
+use crate::{Digest, FeatureLevel, NodeId, Seat, Signature};
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
 /// the queue after the settlement of `base`.
@@ -99,7 +98,6 @@ impl PartialReport {
     }
 
     /// The bytes that are signed.
-    #[must_use]
     pub fn payload(&self) -> Vec<u8> {
         self.to_cbor()
     }
@@ -126,7 +124,6 @@ pub struct SignedPartialReport {
 
 /// Encodes a round trip on a log scale, with 5 bits of exponent and 11 of mantissa. So 16 bits hold 1 µs to over an
 /// hour within 0.05 %. Codes have the same order as times.
-#[must_use]
 pub const fn rtt_code(us: u32) -> u16 {
     let us = if us == 0 { 1 } else { us };
     if us < 1 << 12 {
@@ -138,7 +135,6 @@ pub const fn rtt_code(us: u32) -> u16 {
 }
 
 /// The round trip of a code, µs.
-#[must_use]
 pub const fn rtt_us(code: u16) -> u32 {
     let code = code as u32;
     if code < 1 << 12 {

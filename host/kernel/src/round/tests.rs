@@ -10,15 +10,13 @@ use super::leader::{LeaderRounds, LeaderStep, MergeInput};
 use super::opening::Availability;
 use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 use super::*;
-use crate::base::id::{LogIndex, NodeId, ProtocolVersion};
-use crate::base::standing::Standing;
-use crate::machine::command::{Command, Operation, Settle};
-use crate::machine::outcome::{ClusterEvent, Move, Reply, RoundRecord};
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Fault, Slot};
 use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::{
+    ClusterEvent, Command, LogIndex, Move, NodeId, Operation, ProtocolVersion, Reply, RoundRecord, Settings, Settle,
+    Standing, State,
+};
 
 /// The interval between rounds, µs.
 const I: u64 = 1_000_000;

@@ -42,11 +42,9 @@ pub use shorten::SHORTENED_TIMEOUT_US;
 
 use super::draw::{self, PlannedPing};
 use super::{Bits, OpenRound};
-use crate::base::id::{Digest, NodeId, Seat};
 use crate::base::limits::VOID_LAG_DIVISOR;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::Hot;
+use crate::{Digest, NodeId, Seat, Settings, State};
 
 /// The durations of a round that a walk needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +59,6 @@ pub struct Timing {
 
 impl Timing {
     /// The durations in the settings.
-    #[must_use]
     pub fn of(settings: &Settings) -> Self {
         Self {
             interval_us: settings.interval_ms.saturating_mul(1_000),
@@ -248,7 +245,6 @@ pub struct Walk {
 
 impl Walk {
     /// Creates the schedule. No ping is sent before the first [`Walk::tick`].
-    #[must_use]
     pub fn new(start: WalkStart) -> Self {
         let WalkStart { open, queue, timing, secret, now_us, .. } = start;
         let mut members = vec![
@@ -309,13 +305,11 @@ impl Walk {
     }
 
     /// The round, its term and base.
-    #[must_use]
     pub const fn open(&self) -> OpenRound {
         self.open
     }
 
     /// The members that this walk pings, in ascending order of key.
-    #[must_use]
     pub const fn queue(&self) -> &Arc<[NodeId]> {
         &self.queue
     }
@@ -405,7 +399,6 @@ impl Walk {
     }
 
     /// When [`Walk::tick`] must be called next, µs; `None` when the walk is over.
-    #[must_use]
     pub fn next_due_us(&self) -> Option<u64> {
         (!self.is_over()).then_some(self.due_us)
     }
@@ -418,7 +411,6 @@ impl Walk {
     }
 
     /// The time within which every member gets its ping of the next round, ms. It reveals nothing about the schedule.
-    #[must_use]
     pub const fn next_ping_within_ms(&self, now_us: u64) -> u64 {
         let next_start_us = self.start_us.saturating_add(self.timing.interval_us);
         next_start_us.saturating_add(self.timing.span_us()).saturating_sub(now_us) / 1_000
@@ -444,7 +436,6 @@ impl Walk {
     }
 
     /// Whether the last window has closed, so that the partial report can be sent.
-    #[must_use]
     pub fn is_over(&self) -> bool {
         self.judged == self.schedule.len()
     }
@@ -488,7 +479,6 @@ impl Walk {
 
 /// Members that are expected to answer the super on this seat. They were up in the last trusted round in which they
 /// could be observed, and this super was among those that pinged them last.
-#[must_use]
 pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
     let mut expected = Bits::zeros(queue.len());
     for (position, node) in queue.iter().enumerate() {
@@ -504,7 +494,6 @@ pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
 
 /// The digest of points, standings and wallets after the settlement of a round's base. `None` if a later settlement is
 /// applied, or if the cluster's feature level is below 1.
-#[must_use]
 pub fn holdings_digest_after(state: &State, open: &OpenRound) -> Option<Digest> {
     state.meta.holdings_digest.filter(|_| state.meta.settled == open.base)
 }

@@ -4,25 +4,18 @@
 use minicbor::{Decode, Encode};
 
 use super::world::{START_MS, SimulatedRound, World, node, policy};
-use crate::base::id::{Digest, Genesis, LogIndex, MemberNumber, ProtocolVersion, RoundId, Seat, Term};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::command::{
-    Amount, AuthMethod, Claim, Command, Compensation, Leave, Operate, OperateIf, Operation, Ready, ReportOutdated,
-    Restore, SettingChange, StartTerm, Super, Unready, UpdateSupers,
-};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{
-    ChangeLogEntry, LedgerLine, LineKind, Move, MoveCause, Rejection, RowWrite, Transferred,
-};
-use crate::machine::settings::Settings;
-use crate::machine::state::Meta;
 use crate::members::{ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
 use crate::points::compensate::{CompensationKeys, PaidKey};
 use crate::points::ledger::{Account, LastTransfer, Wallet};
 use crate::policies::decide::{Fault, FaultKind, Slot};
 use crate::policies::{DeadlineLeaders, ScheduledActivation, ShadowRun, SlotRow};
 use crate::round::{Presence, SeatRow};
+use crate::{
+    Amount, AuthMethod, ChangeLogEntry, Claim, Command, Compensation, Digest, FeatureLevel, Genesis, Leave, LedgerLine,
+    LineKind, LogIndex, MemberNumber, Meta, Move, MoveCause, Operate, OperateIf, Operation, Points, ProtocolVersion,
+    Ready, Rejection, ReportOutdated, Restore, RoundId, RowWrite, Seat, SettingChange, Settings, Standing, StartTerm,
+    Super, Term, Transferred, Unready, UpdateSupers,
+};
 
 /// The first 8 hex digits of the hash of a value's bytes.
 fn hash<T: Encode<()>>(value: &T) -> String {

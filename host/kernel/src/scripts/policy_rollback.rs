@@ -4,15 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::world::{SimulatedRound, World, node, policy};
-use crate::base::id::{NodeId, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::command::{Command, Compensation, Operation};
-use crate::machine::outcome::RowWrite;
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::policies::decide::Slot;
 use crate::testing::PolicyUpload;
+use crate::{Command, Compensation, NodeId, Operation, Points, RoundId, RowWrite, Settings, Standing, State};
 
 const POLICIES: [&str; 2] = ["flat:10", "strikes:1,2,4,5"];
 /// Number of members in each cluster.

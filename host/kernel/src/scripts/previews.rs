@@ -7,17 +7,15 @@ use std::collections::BTreeMap;
 
 use super::random::CommandGenerator;
 use super::world::{SimulatedRound, World};
-use crate::base::id::{LogIndex, RoundId};
 use crate::base::random::Random;
-use crate::machine::command::{AuthMethod, Command, Ip, Join, Operate, Operation, SettingChange};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Outcome, Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::members::Hello;
 use crate::operator::preview::SettingEffect;
 use crate::points::payout::{Payout, PayoutPlan};
 use crate::policies::decide::{FaultKind, Slot};
+use crate::{
+    AuthMethod, Command, FeatureLevel, Ip, Join, LogIndex, Operate, Operation, Outcome, Rejection, Reply, RoundId,
+    RowWrite, SettingChange, Settings, State,
+};
 
 const COMMANDS: u32 = 1_500;
 /// Longer than any signed request is valid.

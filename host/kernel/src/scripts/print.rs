@@ -1,12 +1,10 @@
 //! Formats outcomes and state as text for scripts.
 
 use super::world::{World, name};
-use crate::base::id::{Digest, NodeId, RoundId};
-use crate::machine::outcome::{ClusterEvent, MoveCause, Outcome, Rejection, Reply, RoundRecord};
-use crate::machine::state::State;
 use crate::policies::decide::Slot;
 use crate::records::order::OrderResult;
 use crate::round::cause;
+use crate::{ClusterEvent, Digest, MoveCause, NodeId, Outcome, Rejection, Reply, RoundId, RoundRecord, State};
 
 /// The lines of an outcome. `short`: without the summary of a settled round.
 pub(crate) fn outcome(world: &World, outcome: &Outcome, short: bool) -> Vec<String> {

@@ -6,23 +6,18 @@ use std::collections::BTreeMap;
 
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
-use crate::base::id::{Digest, NodeId, ProtocolVersion, RoundId, Seat};
 use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, LIFTED_NODES};
 use crate::base::random::Random;
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::command::{
-    Amount, Answer, AuthMethod, Chunk, Claim, Command, Compensation, Ip, Leave, Operate, OperateIf, OperateOnce,
-    Operation, Ready, ReportOutdated, SettingChange, Settle, Super, Unready,
-};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Outcome, Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
 use crate::members::owner::OwnerAction;
 use crate::operator::idempotency::request_digest;
 use crate::policies::decide::{Fault, FaultKind, Slot, Tariff};
 use crate::round::{Bits, Indexed};
 use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::{
+    Amount, Answer, AuthMethod, Chunk, Claim, ClusterEvent, Command, Compensation, Digest, FeatureLevel, Ip, Leave,
+    NodeId, Operate, OperateIf, OperateOnce, Operation, Outcome, Points, ProtocolVersion, Ready, Rejection, Reply,
+    ReportOutdated, RoundId, RowWrite, Seat, SettingChange, Settings, Settle, Standing, Super, Unready,
+};
 
 const COMMANDS: u32 = 100_000;
 const SEED: u64 = 0x9e37_79b9;

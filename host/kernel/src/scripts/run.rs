@@ -24,20 +24,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::print;
 use super::world::{START_MS, SimulatedRound, World, name, node, policy};
-use crate::base::id::{Digest, NodeId, RoundId, Seat, Term};
-use crate::base::units::Points;
-use crate::machine::command::{
-    Amount, Claim, Command, Compensation, Ip, Leave, Operation, RaiseLevel, ReportOutdated, SettingChange, StartTerm,
-    Transfer, Unready,
-};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::Outcome;
-use crate::machine::settings::Settings;
 use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
 use crate::round::cause;
 use crate::testing::{self, NativePolicy};
+use crate::{
+    Amount, Claim, Command, Compensation, Digest, FeatureLevel, Ip, Leave, NodeId, Operation, Outcome, Points,
+    RaiseLevel, ReportOutdated, RoundId, Seat, SettingChange, Settings, StartTerm, Term, Transfer, Unready,
+};
 
 /// A script in progress.
 #[derive(Default)]

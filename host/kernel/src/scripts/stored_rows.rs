@@ -5,9 +5,6 @@ use std::fmt::Debug;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId};
-use crate::machine::outcome::{ChangeLogEntry, RowWrite};
-use crate::machine::state::{Meta, State};
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
@@ -17,6 +14,7 @@ use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
 use crate::records::validators::Validators;
+use crate::{ChangeLogEntry, Digest, LogIndex, MemberNumber, Meta, NodeId, RowWrite, State};
 
 /// The latest row of each key. Rows of history are left out.
 #[derive(Default)]

@@ -4,18 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
-use crate::base::id::{Digest, LogIndex, NodeId, Seat, Term};
 use crate::base::limits::{SEATS, SEQUENCE_MAX};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::command::{
-    Answer, BanColumns, Command, CreateCluster, Join, OperateOnce, Operation, Ready, RewardColumns, Settle,
-    SlotDecision, Super,
-};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Outcome, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, Mode, State};
 use crate::members::owner::{OwnerAction, OwnerChange, OwnerRequest};
 use crate::members::{Member, QueueState};
 use crate::operator::idempotency::request_digest;
@@ -26,6 +15,11 @@ use crate::policies::decide::{Call, Fault, FaultKind, Judgement, Policy as _, Re
 use crate::policies::encode_delta;
 use crate::round::{GuardResult, Presence, Report, SeatReport};
 use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::{
+    Answer, BanColumns, ClusterEvent, Command, CreateCluster, Digest, Effects, FeatureLevel, Join, LogIndex, Mode,
+    NodeId, OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle,
+    SlotDecision, Standing, State, Super, Term,
+};
 
 /// Time at the start, ms since 1970.
 pub(crate) const START_MS: u64 = 1_000_000_000_000;

@@ -16,16 +16,14 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
 use crate::base::limits::LIFTED_NODES;
-use crate::base::standing::Standing;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, ClusterEvent, Move, MoveCause, Rejection, Reply};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
+use crate::{
+    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection, Reply,
+    RoundId, Settings, Standing, State,
+};
 
 /// The ban of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +38,6 @@ pub struct Ban<'a> {
 
 impl Member {
     /// The member's ban; `None` if it is not banned. A ban that is over stays stored until the member joins again.
-    #[must_use]
     pub fn ban(&self, settled: RoundId) -> Option<Ban<'_>> {
         let until = self.hot.until;
         let is_banned = self.hot.standing == Standing::Banned;
@@ -98,7 +95,7 @@ impl State {
         }
     }
 
-    /// See [`RoundRecord::banned`](crate::machine::outcome::RoundRecord::banned).
+    /// See [`RoundRecord::banned`](crate::RoundRecord::banned).
     pub(crate) fn count_banned_outside_queue(&self) -> u32 {
         if self.members.len() == self.queue.len() || !self.has_level(FeatureLevel::FIVE) {
             return 0;
@@ -110,9 +107,6 @@ impl State {
     }
 
     /// The last round of an operator's ban. Previews call this too.
-    ///
-    /// # Errors
-    /// The ban is too long, or there is no such member.
     pub fn check_ban(&self, node: &NodeId, rounds: u64) -> Result<RoundId, Rejection> {
         let longest = self.meta.settings.longest_ban_rounds();
         if !(1..=longest).contains(&rounds) {

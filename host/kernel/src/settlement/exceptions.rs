@@ -5,13 +5,10 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::MemberNumber;
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::outcome::RoundRecord;
 use crate::members::{Member, QueueState};
 use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
+use crate::{MemberNumber, Points, RoundRecord, Standing};
 
 crate::named_enum! {
     /// Why a member's standing or points differ from the answer of a policy.
@@ -62,7 +59,6 @@ crate::named_enum! {
 
 impl Exception {
     /// The standing that waits for an operator; `None` if this is no held move.
-    #[must_use]
     pub fn held_standing(self) -> Option<Standing> {
         let held = [(Self::SuspensionHeld, Standing::Suspended), (Self::BanHeld, Standing::Banned)];
         held.into_iter().find_map(|(exception, standing)| (exception == self).then_some(standing))

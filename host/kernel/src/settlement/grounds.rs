@@ -9,16 +9,14 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, NodeId, RoundId, Seat};
-use crate::base::standing::Standing;
 use crate::checks::CheckMode;
 use crate::checks::result::CheckResult;
-use crate::machine::command::{Answer, Settle};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Move, MoveCause, RoundRecord, RowWrite, SlotRecord};
-use crate::machine::state::{Effects, State};
 use crate::policies::decide::Slot;
 use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
+use crate::{
+    Answer, Digest, Effects, FeatureLevel, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,
+    SlotRecord, Standing, State,
+};
 
 /// What one super reported about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -111,7 +109,6 @@ pub struct CheckGrounds {
 
 impl Grounds {
     /// Reads the part of the member at a position of the round's queue. `observers` has the keys of the supers.
-    #[must_use]
     pub fn of(settle: &Settle, at: usize, observers: &[(Seat, NodeId)]) -> Self {
         let report = &settle.report;
         let sighting = |seat: &SeatReport| {
@@ -152,7 +149,6 @@ impl Grounds {
 
 impl Settle {
     /// The seats and keys of the supers that reported. Another super may have the seat by now.
-    #[must_use]
     pub fn observers(&self) -> Vec<(Seat, NodeId)> {
         let seat = |payload| minicbor::decode::<PartialReport>(payload).ok().map(|partial| partial.seat);
         self.partials.iter().filter_map(|signed| Some((seat(&signed.payload)?, signed.signer))).collect()
@@ -161,7 +157,6 @@ impl Settle {
 
 impl RoundRecord {
     /// The part of a slot in this round.
-    #[must_use]
     pub fn slot_record(&self, slot: Slot) -> Option<&SlotRecord> {
         self.slots.iter().find(|part| part.slot == slot)
     }

@@ -15,21 +15,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::RoundId;
-use crate::base::units::BasisPoints;
-use crate::machine::command::{BanColumns, RewardColumns};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::RowWrite;
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, Mode, PolicyUsage, State};
 use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
 use crate::policies::{decide, deflate_delta, inflate_delta, xor};
+use crate::{
+    BanColumns, BasisPoints, Effects, FeatureLevel, Mode, PolicyUsage, RewardColumns, RoundId, RowWrite, Settings,
+    State,
+};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
-///
-/// # Errors
-/// [`FaultKind::Points`].
 pub fn check_points(points: &[i64], settings: &Settings) -> Result<(), Fault> {
     let given = sum_positive(points);
     let cap = points_limit(points.len(), settings);
@@ -49,9 +43,6 @@ pub(crate) fn sum_positive(points: &[i64]) -> i128 {
 }
 
 /// Fails if a policy's change of memory is too large for the log.
-///
-/// # Errors
-/// [`FaultKind::Delta`].
 pub fn check_delta(delta: &[u8], population: usize, settings: &Settings) -> Result<(), Fault> {
     let cap = delta_limit(population, settings);
     if delta.len() as u64 <= cap {
@@ -325,7 +316,7 @@ mod tests {
     #[test]
     fn a_simulation_has_the_same_limit_for_changes_of_memory() {
         let settings = Settings { delta_base_bytes: 65_536, ..Settings::default() };
-        let noise: Vec<u8> = (0..2_500_u32).flat_map(|at| crate::base::id::Digest::of(&at.to_le_bytes()).0).collect();
+        let noise: Vec<u8> = (0..2_500_u32).flat_map(|at| crate::Digest::of(&at.to_le_bytes()).0).collect();
         for (after, fits) in [(&noise[..58_254], true), (&noise[..65_535], false), (&vec![1; 80_000][..], true)] {
             let before = vec![0; after.len()];
             let real = check_delta(&crate::policies::encode_delta(&before, after), 0, &settings);

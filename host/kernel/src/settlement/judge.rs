@@ -13,13 +13,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::id::{LogIndex, RoundId};
 use crate::base::limits::BLOCK_MEMBERS;
-use crate::base::standing::Standing;
-use crate::machine::command::BanColumns;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Move, MoveCause, PolicyEventKind, RowWrite};
-use crate::machine::state::Effects;
 use crate::members::{Member, PendingBan, QueueState};
 use crate::policies::decide::{Description, Slot};
 use crate::policies::{Memory, STRIKES_BYTES};
@@ -27,6 +21,10 @@ use crate::round::Presence;
 use crate::settlement::guardrails;
 use crate::settlement::guardrails::{ExclusionRequest, Ruling};
 use crate::settlement::settle::{CheckedAnswer, Settlement, apply_memory_change};
+use crate::{
+    BanColumns, ClusterEvent, Effects, FeatureLevel, LogIndex, Move, MoveCause, PolicyEventKind, RoundId, RowWrite,
+    Standing,
+};
 
 mod suspect;
 
@@ -370,7 +368,6 @@ fn is_judged(member: &Member, settled: RoundId) -> bool {
 
 impl Description {
     /// The text of a reason code; empty for code 0 and unknown codes.
-    #[must_use]
     pub fn reason_text(&self, code: u16) -> &str {
         usize::from(code).checked_sub(1).and_then(|at| self.reasons.get(at)).map_or("", String::as_str)
     }

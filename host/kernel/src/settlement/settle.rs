@@ -15,20 +15,17 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::cbor::Codec as _;
-use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
-use crate::base::units::Points;
 use crate::checks::CheckMode;
-use crate::machine::command::{Answer, Settle, SlotDecision};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ClusterEvent, Rejection, Reply, RoundRecord, RowWrite, SlotRecord};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, Meta, Mode, State};
 use crate::members::{ABSENCE_COUNTED, Member, QueueState, is_printable};
 use crate::policies::decide::{Description, Fault, Slot};
 use crate::policies::{Memory, PolicyRow, SlotState};
 use crate::round::{Presence, Report, fact};
 use crate::settlement::guardrails;
+use crate::{
+    Answer, ClusterEvent, Digest, Effects, FeatureLevel, Meta, Mode, NodeId, Points, Rejection, Reply, RoundId,
+    RoundRecord, RowWrite, Settings, Settle, SlotDecision, SlotRecord, State,
+};
 
 impl State {
     pub(crate) fn settle(&mut self, settle: &Settle, fx: &mut Effects) -> Result<Reply, Rejection> {
@@ -256,7 +253,6 @@ impl State {
 
 impl Settle {
     /// SHA-256 of the settlement: the seed of the next round.
-    #[must_use]
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_cbor())
     }

@@ -8,12 +8,8 @@ use minicbor::{Decode, Encode};
 
 use super::Proof;
 use crate::base::envelope::{APPROVAL_TYPE, CLAIM_TYPE, TRANSFER_TYPE};
-use crate::base::id::{Digest, NodeId, RoundId};
 use crate::base::limits::{FORGERIES, FORGERY_ALERT_MS};
-use crate::machine::command::Command;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection};
-use crate::machine::state::{Effects, State};
+use crate::{ChangeLogEntry, ChangeSubject, Command, Digest, Effects, FeatureLevel, NodeId, Rejection, RoundId, State};
 
 /// The forged commands of one super.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -15,12 +15,11 @@ use crate::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
     OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
-use crate::base::id::{ClusterId, Digest, NodeId};
 use crate::base::text::decode;
-use crate::machine::command::{Amount, Claim, Command, Transfer};
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::policies::approval::{Approval, Approver, Approvers};
 use crate::records::record::Record;
+use crate::{Amount, Claim, ClusterId, Command, Digest, NodeId, Transfer};
 
 /// Declares the payload of a request that has a sequence.
 macro_rules! payload {
@@ -222,9 +221,6 @@ impl Proof {
     }
 
     /// Verifies the signatures of a new list of approvers, and returns the list with the payload's expiry.
-    ///
-    /// # Errors
-    /// As [`Proof::command`].
     pub fn approvers(&self, cluster: &ClusterId) -> Result<(Approvers, u64), ProofError> {
         self.verify(APPROVERS_TYPE)?;
         let ApproversPayload { cluster: named, expires_ms, version, threshold, keys } = parse(&self.payload)?;

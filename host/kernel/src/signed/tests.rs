@@ -7,14 +7,11 @@ use crate::base::envelope::{
     APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE, OBJECTION_TYPE,
     OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE, pae,
 };
-use crate::base::id::Genesis;
-use crate::machine::command::{Amount, Claim, Command, Join, Transfer};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{Rejection, Reply, RowWrite};
-use crate::machine::settings::Settings;
-use crate::machine::state::State;
 use crate::round::fixture::key;
 use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::{
+    Amount, Claim, Command, FeatureLevel, Genesis, Join, Rejection, Reply, RowWrite, Settings, State, Transfer,
+};
 
 /// The public key with a number.
 pub(crate) fn id(number: u8) -> NodeId {

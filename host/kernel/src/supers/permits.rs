@@ -11,14 +11,11 @@ use alloc::string::{String, ToString as _};
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, NodeId};
 use crate::base::limits::{PERMIT_MS, PERMITS};
-use crate::machine::command::AuthMethod;
-use crate::machine::outcome::{ChangeSubject, Rejection, Reply};
-use crate::machine::state::{Effects, State};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
+use crate::{AuthMethod, ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State};
 
 crate::named_enum! {
     /// A role that needs the operator's consent.
@@ -67,7 +64,6 @@ pub struct Permit {
 /// A node that asks to join.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Applicant {
-    /// Its key.
     #[n(0)]
     pub node: NodeId,
     /// The role that it asks for.
@@ -83,7 +79,6 @@ pub struct Applicant {
 
 impl Applicant {
     /// The applicant as a new entry in the set of validators.
-    #[must_use]
     pub fn to_validator(&self) -> Validator {
         Validator { node: self.node, name: self.name.clone(), address: self.address.clone(), has_connected: false }
     }
@@ -134,9 +129,6 @@ impl State {
 
     /// Checks an applicant that has no permit, but whose address is in the config of the supers. The first key at an
     /// address keeps it, and a config file does not undo the removal of a validator.
-    ///
-    /// # Errors
-    /// As [`State::check_permit`].
     pub fn check_listed(&self, applicant: &Applicant) -> Result<(), Rejection> {
         if self.validators.former.contains(&applicant.node) {
             return Err(Rejection::Permit(PermitError::Removed));

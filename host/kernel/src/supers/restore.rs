@@ -14,14 +14,13 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, RoundId, Seat};
 use crate::base::limits::ANCESTORS;
-use crate::machine::command::Restore;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::members::{QueueState, REMOVED_BY_RESTORE};
 use crate::round::{Presence, SeatRow};
+use crate::{
+    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, Rejection, Reply,
+    Restore, RoundId, RowWrite, Seat, State,
+};
 
 /// The past of a restored cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -44,7 +43,6 @@ impl State {
     }
 
     /// Genesis of each earlier incarnation of this cluster, the latest last.
-    #[must_use]
     pub fn ancestors(&self) -> &[Genesis] {
         self.meta.restored.as_ref().map_or(&[], |restored| &restored.ancestors)
     }
@@ -143,14 +141,12 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::id::Genesis;
-    use crate::base::standing::Standing;
-    use crate::machine::command::{Command, Leave, Operation, RaiseLevel, SettingChange, Super};
-    use crate::machine::features::FeatureLevel;
-    use crate::machine::settings::Settings;
     use crate::members::{Hello, HelloRejection};
     use crate::records::validators::{EarlierSets, Validator};
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{
+        Command, FeatureLevel, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super,
+    };
 
     fn restore_at(founder: &str, genesis: u8, level: FeatureLevel) -> Command {
         let founder = Super { node: node(founder), name: founder.to_lowercase(), address: "b:1".into() };

@@ -13,13 +13,12 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::id::{NodeId, RoundId, Seat};
 use crate::base::limits::SEATS;
-use crate::machine::command::{Super, UpdateSupers};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply, RowWrite};
-use crate::machine::state::{Effects, State};
 use crate::round::SeatRow;
+use crate::{
+    ChangeLogEntry, ChangeSubject, Effects, FeatureLevel, NodeId, Rejection, Reply, RoundId, RowWrite, Seat, State,
+    Super, UpdateSupers,
+};
 
 impl State {
     pub(crate) fn update_supers(&mut self, roster: &UpdateSupers, fx: &mut Effects) -> Result<Reply, Rejection> {
@@ -80,7 +79,6 @@ impl State {
     }
 
     /// The super of a group that has only one; `None` for larger groups.
-    #[must_use]
     pub fn only_super(&self) -> Option<NodeId> {
         match self.meta.seats.as_slice() {
             [row] => Some(row.holder.node),

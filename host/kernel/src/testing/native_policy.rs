@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::base::standing::Standing;
+use crate::Standing;
 use crate::checks::exchange::Transport;
 use crate::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, Members, Policy, Reward, Slot, Tariff, flag, presence,

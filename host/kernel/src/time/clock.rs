@@ -8,10 +8,8 @@
 use alloc::vec::Vec;
 
 use super::{AdjustTime, ClockOffsets, offset_ms};
-use crate::base::id::{LogIndex, RoundId};
 use crate::base::limits::{CLOCK_AGREES_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
-use crate::machine::features::FeatureLevel;
-use crate::machine::state::Meta;
+use crate::{FeatureLevel, LogIndex, Meta, RoundId};
 
 /// A super that has not compared the clocks for this long is no longer the leader, µs.
 const COMPARISON_VALID_US: u64 = 10_000_000;
@@ -35,7 +33,6 @@ pub struct StateTime {
 }
 
 impl StateTime {
-    #[must_use]
     pub fn of(meta: &Meta) -> Self {
         Self { stamp_ms: meta.stamp_ms, changed_at: meta.time_changed_at(), settled: meta.settled }
     }
@@ -86,7 +83,6 @@ impl Clock {
 
     /// The stamp of a new command. `clock_ms` is this machine's clock, which is used only if it agrees with the last
     /// known time plus the elapsed time, or if the cluster does not exist yet.
-    #[must_use]
     pub fn stamp(&self, clock_ms: u64, now_us: u64) -> Stamp {
         let (last_ms, expected_ms) = (self.last_ms(), self.elapsed_to(now_us));
         let is_used = last_ms == 0 || clock_ms.abs_diff(expected_ms) <= CLOCK_AGREES_MS;
@@ -99,7 +95,6 @@ impl Clock {
 
     /// Whether this super has seen a settlement since its start. If not, it must compare the clocks before it opens a
     /// round.
-    #[must_use]
     pub const fn is_running(&self) -> bool {
         self.is_running
     }

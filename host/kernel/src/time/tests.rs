@@ -4,18 +4,16 @@ use proptest::prelude::*;
 
 use super::clock::{Clock, Reading, StateTime};
 use super::*;
-use crate::base::id::{Digest, Genesis};
-use crate::base::units::Points;
-use crate::machine::command::{Command, Leave, Operation, RaiseLevel, Restore, Transfer};
-use crate::machine::outcome::{RowWrite, Transferred};
-use crate::machine::settings::Settings;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::points::ledger::{LastTransfer, Wallet};
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::supers::permits::TrustedRole;
-use crate::testing;
+use crate::{
+    Command, Digest, Genesis, Leave, Operation, Points, RaiseLevel, Restore, RowWrite, Settings, Transfer, Transferred,
+    testing,
+};
 
 const ROUND: i64 = 10_000;
 const MINUTE: i64 = 60_000;

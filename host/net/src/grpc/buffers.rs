@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use parking_lot::{Mutex, MutexGuard};
 use tonic::body::Body;
 
 use crate::grpc::Peer;
@@ -48,7 +49,7 @@ impl ReceiveBuffers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Buffers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -137,7 +138,7 @@ mod tests {
     use std::net::SocketAddr;
 
     use futures_util::FutureExt as _;
-    use kernel::base::id::NodeId;
+    use kernel::NodeId;
 
     use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -23,20 +23,17 @@ pub struct Peer {
 
 impl Peer {
     /// A connection that has no stream yet.
-    #[must_use]
     pub fn new(node: NodeId, from: SocketAddr) -> Self {
         let token = CancellationToken::new;
         Self { node, from, has_stream: Arc::default(), opened: token(), stream_ended: token(), must_close: token() }
     }
 
     /// The key of the node, proven by TLS.
-    #[must_use]
     pub const fn node(&self) -> NodeId {
         self.node
     }
 
     /// The address from which the node has connected.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.from
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::{Config, PeerAddress};
 use futures_util::future::{BoxFuture, join_all};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use tokio::time::sleep;
 use wire::pb;
@@ -23,7 +23,6 @@ const FIRST_DELAY: Duration = Duration::from_millis(200);
 const MAX_DELAY: Duration = Duration::from_secs(5);
 
 /// The file in which a node keeps its join token until it has joined.
-#[must_use]
 pub fn token_file(data_dir: &Path) -> PathBuf {
     data_dir.join("join.token")
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use config::{PeerAddress, parse_address, parse_public_url};
 use futures_util::future::BoxFuture;
-use kernel::base::id::{ClusterId, NodeId, VersionRange};
 use kernel::checks::service::Service;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
+use kernel::{ClusterId, NodeId, VersionRange};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -101,17 +101,11 @@ impl SetupClient {
     }
 
     /// Asks the super about its cluster. With a port, the super also tries to connect to this node.
-    ///
-    /// # Errors
-    /// [`SetupError`].
     pub fn describe(&mut self, call_back_port: Option<u16>) -> BoxFuture<'_, Result<Description, SetupError>> {
         self.describe_with(call_back_port, &[])
     }
 
     /// Like [`Self::describe`], for a follower with the secret of an invitation. The invitation is not used up.
-    ///
-    /// # Errors
-    /// [`SetupError`].
     pub fn describe_with(
         &mut self,
         call_back_port: Option<u16>,
@@ -142,9 +136,6 @@ impl SetupClient {
     }
 
     /// Checks that the applicant may join, without using its permit.
-    ///
-    /// # Errors
-    /// [`SetupError`].
     pub fn check(
         &mut self,
         cluster: &str,
@@ -155,9 +146,6 @@ impl SetupClient {
     }
 
     /// Asks the super to check this node's service now.
-    ///
-    /// # Errors
-    /// [`SetupError`].
     pub fn check_service(
         &mut self,
         service: Option<&Service>,

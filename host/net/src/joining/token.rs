@@ -7,7 +7,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use config::{PeerAddress, Role, input, parse_address};
-use kernel::base::id::{ClusterId, Digest};
+use kernel::{ClusterId, Digest};
 use wire::setup::TokenContent;
 
 use crate::dial::host_port;
@@ -43,22 +43,17 @@ pub enum TokenError {
 }
 
 /// Creates the secret of a permit.
-///
-/// # Errors
-/// The system provides no random bytes.
 pub fn new_secret() -> Result<Vec<u8>, getrandom::Error> {
     let mut secret = vec![0; 24];
     getrandom::fill(&mut secret).map(|()| secret)
 }
 
 /// Reads a stored token; `None` if the file is missing or has none.
-#[must_use]
 pub fn read_token(file: &Path) -> Option<JoinToken> {
     input::read_text(file, TOKEN_BYTES).ok()?.parse().ok()
 }
 
 /// The secret of a follower's stored token. No other cluster than the token's own gets it.
-#[must_use]
 pub fn read_invitation(file: &Path, cluster: &str) -> Option<Vec<u8>> {
     let token = read_token(file).filter(|token| token.role == Role::Follower && token.cluster.id == cluster)?;
     Some(token.secret).filter(|secret| !secret.is_empty())
@@ -101,7 +96,7 @@ impl FromStr for JoinToken {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Genesis;
+    use kernel::Genesis;
 
     use super::*;
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use config::{PeerAddress, parse_address};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{KnownData, KnownPeers};
@@ -116,7 +116,6 @@ impl KnownPeers {
 
     /// The addresses to dial: those of the config that belong to no removed super, then those of the newest list. A
     /// super can have several, because an address of the config may be the only one that works from this machine.
-    #[must_use]
     pub fn supers(&self) -> Vec<PeerAddress> {
         let data = self.lock();
         let is_current = |to: &&PeerAddress| !data.pinned_key(to).is_some_and(|key| data.is_removed(key));
@@ -134,7 +133,6 @@ impl KnownPeers {
     }
 
     /// The key of the super at an address, as far as this node knows it.
-    #[must_use]
     pub fn expected_key(&self, to: &PeerAddress) -> Option<NodeId> {
         let data = self.lock();
         let is_at = |listed: &PeerAddress| (&listed.host, listed.port) == (&to.host, to.port);
@@ -142,20 +140,17 @@ impl KnownPeers {
     }
 
     /// The keys in the newest list.
-    #[must_use]
     pub fn listed_keys(&self) -> BTreeSet<NodeId> {
         self.lock().listed().iter().filter_map(|to| to.key).collect()
     }
 
     /// Whether the cluster has removed the super with this key.
-    #[must_use]
     pub fn is_removed(&self, key: NodeId) -> bool {
         self.lock().is_removed(key)
     }
 
     /// The keys that may announce that the cluster was restored from a backup. Callers read them before they dial,
     /// because dialling pins a new key, and any stranger could claim a restore.
-    #[must_use]
     pub fn restore_signers(&self) -> BTreeSet<NodeId> {
         let data = self.lock();
         let configured = data.configured.iter().filter_map(|to| match &data.supers {
@@ -175,7 +170,7 @@ fn is_listen_only(to: &PeerAddress) -> bool {
 mod tests {
     use std::path::Path;
 
-    use kernel::base::id::{ClusterId, Genesis};
+    use kernel::{ClusterId, Genesis};
 
     use super::*;
     use crate::keys::NodeKey;

@@ -1,7 +1,7 @@
 //! Stores the URLs that supers have announced, so that an owner's commands find a super while the node is stopped.
 
 use config::parse_public_url;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 
 use super::KnownPeers;
 
@@ -21,7 +21,6 @@ impl KnownPeers {
     }
 
     /// The URLs of the supers that the cluster has not removed, with their keys.
-    #[must_use]
     pub fn super_urls(&self) -> Vec<(NodeId, String)> {
         let urls = self.lock().urls.clone();
         // People edit the file, so its entries are checked again.
@@ -33,7 +32,7 @@ impl KnownPeers {
 #[cfg(test)]
 mod tests {
     use config::PeerAddress;
-    use kernel::base::id::{ClusterId, Genesis};
+    use kernel::{ClusterId, Genesis};
 
     use super::*;
     use crate::keys::NodeKey;

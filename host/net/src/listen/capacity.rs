@@ -16,7 +16,6 @@ pub struct Capacity {
 
 impl Capacity {
     /// The capacity for `max_followers`, or for as many as fit into a process that may open `descriptors` files.
-    #[must_use]
     pub fn new(max_followers: u64, descriptors: u64) -> Self {
         let available = peer_descriptors(descriptors);
         let others = OTHER_CONNECTIONS.min(available / 4);
@@ -26,19 +25,16 @@ impl Capacity {
 }
 
 /// A limit of open files that suffices for a super with this many followers.
-#[must_use]
 pub const fn descriptors_for(followers: u64) -> u64 {
     followers.saturating_add(OWN_DESCRIPTORS + (OTHER_CONNECTIONS + Limits::HTTP.connections) as u64)
 }
 
 /// The part of the open files that is reserved for clients of the API.
-#[must_use]
 pub fn rest_descriptors(descriptors: u64) -> usize {
     Limits::HTTP.connections.min(usize::try_from(descriptors / 8).unwrap_or(usize::MAX))
 }
 
 /// The part of the open files that remains for connections with nodes and their services.
-#[must_use]
 pub fn peer_descriptors(descriptors: u64) -> usize {
     Limits { connections: usize::MAX, ..Limits::GRPC }.capped_to(descriptors, rest_descriptors(descriptors)).connections
 }

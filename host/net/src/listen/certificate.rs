@@ -4,10 +4,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use config::TlsFiles;
 use kernel::base::text::decode;
+use parking_lot::RwLock;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject as _};
@@ -77,9 +78,6 @@ pub struct Certificate {
 
 impl Certificate {
     /// Reads and checks both files. They may be the same file, and the certificates may be in any order.
-    ///
-    /// # Errors
-    /// [`CertificateError`], which includes how to fix it.
     pub fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
         let mut chain = read_chain(&files.cert).map_err(|fault| fault.of_certificate(files))?;
         let key = read_key(&files.key).map_err(|fault| fault.of_key(files))?;
@@ -112,7 +110,6 @@ impl Certificate {
 pub struct ServedCertificate(Arc<RwLock<Certificate>>);
 
 impl ServedCertificate {
-    #[must_use]
     pub fn new(certificate: Certificate) -> Self {
         Self(Arc::new(RwLock::new(certificate)))
     }
@@ -126,14 +123,14 @@ impl ServedCertificate {
         if let Some(expired) = new.expired {
             return Err(expired);
         }
-        let mut served = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut served = self.0.write();
         let is_new = served.chain != new.chain;
         *served = new;
         Ok(is_new)
     }
 
     pub(super) fn acceptor(&self) -> TlsAcceptor {
-        TlsAcceptor::from(Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner).config))
+        TlsAcceptor::from(Arc::clone(&self.0.read().config))
     }
 }
 

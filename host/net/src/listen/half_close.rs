@@ -6,7 +6,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use axum::body::{Body, HttpBody as _};
@@ -14,6 +14,7 @@ use axum::response::Response;
 use http::Request;
 use http::header::CONTENT_TYPE;
 use http_body_util::BodyExt as _;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The progress of the current request.
@@ -41,7 +42,7 @@ pub struct CurrentRequest(Arc<Mutex<State>>);
 
 impl CurrentRequest {
     fn set(&self, phase: Phase) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         state.phase = phase;
         let waker = if phase == Phase::Open { state.hidden_end.take() } else { None };
         drop(state);
@@ -112,7 +113,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for HalfClosable<I> {
         let filled = buf.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, buf))?;
         if buf.filled().len() == filled && buf.remaining() > 0 {
-            let mut state = self.request.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.request.0.lock();
             if state.phase != Phase::Open {
                 state.hidden_end = Some(cx.waker().clone());
                 return Poll::Pending;
@@ -142,7 +143,7 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for HalfClosable<I> {
     // hyper flushes the socket only when its own buffer is empty.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.io).poll_flush(cx))?;
-        let phase = self.request.0.lock().unwrap_or_else(PoisonError::into_inner).phase;
+        let phase = self.request.0.lock().phase;
         if phase == Phase::Flushing {
             self.request.set(Phase::Open);
         }

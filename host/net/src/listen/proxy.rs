@@ -21,7 +21,6 @@ impl From<Vec<IpNet>> for TrustedProxies {
 
 impl TrustedProxies {
     /// Whether this is the address of a trusted proxy.
-    #[must_use]
     pub fn contains(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         self.0.iter().any(|network| network.contains(&ip))
@@ -31,7 +30,6 @@ impl TrustedProxies {
     ///
     /// Each proxy appends the address of its own client to the list. So the last entry that is not a trusted proxy is
     /// the client. The entries before it are the client's own text.
-    #[must_use]
     pub fn client(&self, proxy: IpAddr, headers: &HeaderMap) -> IpAddr {
         let mut hops = list_items(headers, "x-forwarded-for");
         if hops.is_empty() {
@@ -61,7 +59,6 @@ pub struct ForwardedRequest {
 
 impl ForwardedRequest {
     /// Reads the headers of a trusted proxy.
-    #[must_use]
     pub fn of(headers: &HeaderMap) -> Self {
         // If there are several proxies, the first one knows the host that the client used.
         let first = |items: Vec<&str>| items.first().map(ToString::to_string);

@@ -102,7 +102,7 @@ async fn an_http2_connection_stays_open_during_a_call() {
     let (more, pieces) = tokio::sync::mpsc::channel(1);
     let pieces = Arc::new(Mutex::new(Some(pieces)));
     let answer = get(move || {
-        let pieces = pieces.lock().unwrap().take().unwrap();
+        let pieces = pieces.lock().take().unwrap();
         async move { axum::body::Body::from_stream(tokio_stream::wrappers::ReceiverStream::new(pieces)) }
     });
     let limits = Limits { first_bytes_timeout: Duration::from_millis(500), ..Limits::HTTP };
@@ -365,7 +365,7 @@ fn one_address_cannot_use_all_connections() {
     permits.clear();
     assert_eq!(gate.open_connections(), 0);
     assert!(gate.admit("192.0.2.1".parse().unwrap()).is_some());
-    assert_eq!(gate.open.lock().unwrap().by_network.len(), 0, "closed connections leave no entry");
+    assert_eq!(gate.open.lock().by_network.len(), 0, "closed connections leave no entry");
 }
 
 #[test]

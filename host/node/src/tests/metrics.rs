@@ -6,11 +6,10 @@ use config::Role;
 use follower::metrics::FollowerMetrics;
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, RejectionInfo};
-use kernel::base::id::RoundId;
-use kernel::base::standing::Standing;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::{FaultKind, Slot};
 use kernel::round::cause;
+use kernel::{RoundId, Standing};
 use raft::Member;
 use rest::metrics::{Format, Metrics, Series};
 use supernode::alerts::Health;
@@ -112,7 +111,7 @@ fn counters_of_rare_events_begin_at_zero() {
 fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
     let member = Member {
         replica: 1,
-        key: kernel::base::id::NodeId([1; 32]),
+        key: kernel::NodeId([1; 32]),
         name: "super-1".into(),
         address: "10.0.0.1:7001".into(),
         seat: None,

@@ -6,12 +6,10 @@ use api::notify::*;
 use api::view::{NodeDetail, NodeView};
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, KnownSuper, RejectionInfo};
-use kernel::base::id::{NodeId, RoundId};
-use kernel::base::standing::Standing;
-use kernel::base::units::Points;
-use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
+use kernel::members::warning::{Warning, WarningCause};
 use kernel::round::Presence;
+use kernel::{MemberStatus, NodeId, Points, RoundId, Standing};
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
@@ -79,7 +77,7 @@ fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
         status: Some(FollowerStatus {
             status,
             until_ms: None,
-            warning: warning.map(Into::into),
+            warning: warning.map(|text| Warning::new(WarningCause::Ban, text.into())),
             checks: None,
             maintenance: None,
         }),

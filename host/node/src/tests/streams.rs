@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use bytes::BufMut as _;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
-use kernel::base::id::{ProtocolVersion, RoundId, Term};
-use kernel::base::standing::Standing;
-use kernel::base::units::Points;
-use kernel::machine::outcome::MemberStatus;
 use kernel::members::HelloRejection;
 use kernel::round::Presence;
+use kernel::{MemberStatus, Points, ProtocolVersion, RoundId, Standing, Term};
 use net::dial;
 use net::frames::{FrameConnection, NoFrames};
 use net::keys::NodeKey;

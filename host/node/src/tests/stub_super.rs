@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::base::id::{ClusterId, Genesis, NodeId, RoundId, Term};
 use kernel::members::HelloRejection;
+use kernel::{ClusterId, Genesis, NodeId, RoundId, Term};
 use net::grpc::NodeServices;
 use net::keys::NodeKey;
 use net::listen::{Gate, Limits};

@@ -1,6 +1,6 @@
 //! The last check of admission: calls the policy with sample inputs, and validates its answers.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::checks::exchange::{self, Reply, Request, Seed, Transport};
 use kernel::policies::decide::{
     Call, Column, Description, Evaluation, Fault, Members, Policy, RoundInput, Slot, check_judgement, check_reward,

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{fs, io};
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::plain;
 use kernel::policies::decide::Slot;
 use serde::Deserialize;

@@ -2,14 +2,12 @@
 //! cluster, but applies no guardrails.
 
 use kernel::base::format::hex;
-use kernel::base::id::Digest;
-use kernel::base::standing::Standing;
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };
 use kernel::round::fact;
+use kernel::{Digest, Settings, Standing};
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
@@ -203,7 +201,7 @@ impl Case {
             compare(
                 "memory",
                 expect.memory.as_ref().and_then(|all| all.get(at)).cloned(),
-                result.memory.get(at * row_bytes..(at + 1) * row_bytes).map(hex),
+                result.memory.get(at * row_bytes..(at + 1) * row_bytes).map(|row| hex(row).to_string()),
             );
         }
         if let Some(expected) = expect.tariff.filter(|expected| Some(*expected) != result.tariff) {

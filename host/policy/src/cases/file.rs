@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use kernel::base::text::lookalike_in_line;
-use kernel::machine::settings::edit_distance;
+use kernel::edit_distance;
 use serde::de::value::{I64Deserializer, SeqAccessDeserializer, U64Deserializer};
 use serde::de::{Deserializer, IntoDeserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};

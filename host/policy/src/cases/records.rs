@@ -1,11 +1,11 @@
 //! Cases with records: compares the verdict on each record of a batch with the expected one. The policy is called as on
 //! a validator: if it fails with the whole batch, it judges each record alone.
 
-use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
 use kernel::policies::decide::{Fault, LogLine, Policy};
 use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
+use kernel::{Digest, NodeId};
 
 use super::file::{self, BatchKeys, Expect, RecordRow, body_bytes, unhex};
 use super::invalid::InvalidValue;

@@ -1,10 +1,8 @@
 //! Cases with rounds: settles them in a simulated cluster, and compares the members' state with the expected one.
 
-use kernel::base::units::Points;
 use kernel::checks::CheckMode;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::{Points, Settings, State};
 
 use super::file::PerMember;
 use super::simulated_cluster::{RejectedCommand, SimulatedCluster, node};

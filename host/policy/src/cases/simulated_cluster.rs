@@ -1,25 +1,21 @@
 //! Simulates the cluster of a case: runs the kernel with a simulated clock, and makes the reports of supers from the
 //! letters in `rounds`.
 
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
 use kernel::base::limits::CHUNK_BYTES;
-use kernel::base::units::Points;
 use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::machine::command::{
-    AuthMethod, Chunk, Command, CreateCluster, Ip, Join, Operate, Operation, RaiseLevel, Ready, Stage, StartTerm, Super,
-};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{ClusterEvent, Rejection, RoundRecord};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::members::QueueState;
 use kernel::members::owner::OwnerData;
 use kernel::members::owner::maintenance::Window;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
+use kernel::{
+    AuthMethod, Chunk, ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
+    LogIndex, NodeId, Operate, Operation, Points, ProtocolVersion, RaiseLevel, Ready, Rejection, RoundId, RoundRecord,
+    Seat, Settings, Stage, StartTerm, State, Super, Term,
+};
 
 use super::LOG_LINES;
 use super::file::{PerMember, Start};

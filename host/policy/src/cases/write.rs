@@ -6,11 +6,10 @@ use std::fmt::Write as _;
 
 use kernel::base::format::hex;
 use kernel::base::plain;
-use kernel::base::standing::Standing;
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{FaultKind, Judgement, Reward, flag, presence};
 use kernel::round::fact;
+use kernel::{Settings, Standing};
 use serde_json::Value as Json;
 
 use super::call::default_observers;
@@ -47,7 +46,6 @@ pub enum Expected<'a> {
 
 impl CaseWriter<'_> {
     /// The case in TOML.
-    #[must_use]
     pub fn text(&self) -> String {
         let mut out = String::new();
         for remark in self.remarks {

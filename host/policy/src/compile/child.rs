@@ -33,7 +33,6 @@ pub(crate) fn write_request(mut to: impl Write, limits: &CompileLimits, bytes: &
 /// Compiles one component for the parent process: reads the request from standard input and writes the answer to
 /// standard output. The program of a [`Child`](super::Child) must call this before anything else. The limits that it
 /// sets on the process are permanent.
-#[must_use]
 pub fn compile_for_parent() -> ExitCode {
     let (kind, bytes) = match read_request() {
         Ok(bytes) => compile(bytes),

@@ -1,4 +1,4 @@
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use policy::{CHECKS, Findings, admit, inspect, prepare};
 

@@ -1,7 +1,7 @@
 //! Policy calls written as cases: a recorded round passes when it runs again, and a fault is reduced to the members
 //! that cause it.
 
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Policy, Slot, sample};
 use policy::{Case, CaseResult, CaseWriter, Expected, FailedCall, admit, cases, measure, prepare};

@@ -3,9 +3,9 @@
 //!
 //! Never rebuild the files in `tests/fixtures`: a release that rejects one of them breaks its users' policies.
 
-use kernel::base::id::{Digest, NodeId};
 use kernel::policies::decide::{Call, Column, Members, Policy as _, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
+use kernel::{Digest, NodeId};
 use policy::{PreparedPolicy, admit, inspect};
 
 use crate::guests::{WIT, engine, judge, limits, valid_guest};

@@ -1,6 +1,6 @@
 //! Cookbook policies, second half: component and native build return the same results over random rounds with memory.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{
     Call, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
 };

@@ -1,6 +1,6 @@
 //! Default policies: component and native build return the same results over random rounds and configs.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
 use policy::{Admitted, admit};
 use proptest::prelude::*;

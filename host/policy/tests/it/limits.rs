@@ -1,6 +1,6 @@
 //! Limits grow with the population, and the members' memory is passed on unchanged.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{
     Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot,
 };

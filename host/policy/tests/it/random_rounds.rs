@@ -1,6 +1,6 @@
 //! Runs a component and a native policy over the same random rounds, and compares their results.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{
     Call, Column, Description, LimitSettings, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
 };

@@ -176,7 +176,7 @@ async fn no_reply_is_unknown_or_above_the_limit() {
     let pieces: Vec<&str> = pieces.split('|').collect();
     let (mut replies, mut failures) = (0, 0);
     for seed in 0..400_u32 {
-        let [length, flip, random @ ..] = kernel::base::id::Digest::of(&seed.to_le_bytes()).0;
+        let [length, flip, random @ ..] = kernel::Digest::of(&seed.to_le_bytes()).0;
         let chosen = random.iter().take(usize::from(length % 8)).map(|at| pieces[usize::from(*at) % pieces.len()]);
         let mut response = format!("{}{}\r\n", pieces[0], chosen.collect::<String>()).into_bytes();
         if let Some(byte) = response.get_mut(usize::from(flip)) {

@@ -80,7 +80,7 @@ impl Mapping {
         let mut fields = line.splitn(6, ' ');
         let ((start, end), rights, offset) = (fields.next()?.split_once('-')?, fields.next()?, fields.next()?);
         let path = fields.nth(2).map(str::trim).filter(|path| rights.contains('x') && !path.is_empty())?;
-        Some(Self { addresses: hex(start).to_string()?..hex(end)?, file_offset: hex(offset).to_string()?, path: path.into() })
+        Some(Self { addresses: hex(start)?..hex(end)?, file_offset: hex(offset)?, path: path.into() })
     }
 
     /// Calls `read` with the file, and with the number that turns the file's addresses into those of this process.
@@ -128,9 +128,9 @@ fn compressed_names(elf: &Elf<'_>) -> Option<String> {
 /// Reads address, size and name from a line of `nm`.
 fn parse_symbol(line: &str) -> Option<(u64, u64, &str)> {
     let mut fields = line.splitn(4, ' ');
-    Some((hex(fields.next()?).to_string()?, hex(fields.next()?).to_string()?, fields.nth(1)?))
+    Some((hex(fields.next()?)?, hex(fields.next()?)?, fields.nth(1)?))
 }
 
-fn hex(digits: &str).to_string() -> Option<u64> {
+fn hex(digits: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }

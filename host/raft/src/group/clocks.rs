@@ -7,9 +7,8 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::limits::LARGE_JUMP_MS;
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
 use kernel::time::clock::{Reading, Stamp, StateTime};
+use kernel::{Command, State};
 use store::Replica;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -31,7 +30,6 @@ pub(super) enum Answers {
 impl Group {
     /// The timestamp for a command that is derived from `state`. Call this within [`Group::read`]: the stamp then
     /// cannot be older than a rewind of the time that the state contains.
-    #[must_use]
     pub fn stamp_in(&self, state: &State) -> Stamp {
         self.inner.time.observe(state.meta.applied.0, StateTime::of(&state.meta));
         self.stamp()

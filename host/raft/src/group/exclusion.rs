@@ -10,7 +10,6 @@ use super::{Group, Inner};
 impl Group {
     /// Why this super is excluded from its group; `None` if it is not. An excluded super does not vote, acknowledge,
     /// lead or answer until its data folder is emptied.
-    #[must_use]
     pub fn exclusion(&self) -> Option<Exclusion> {
         self.inner.core.get()?.introducer.progress.exclusion()
     }

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::{LogIndex, NodeId, Term};
-use kernel::machine::command::{Command, CreateCluster, StartTerm, Super, UpdateSupers};
-use kernel::machine::state::State;
+use kernel::{Command, CreateCluster, LogIndex, NodeId, StartTerm, State, Super, Term, UpdateSupers};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use store::Exclusion;
@@ -179,7 +177,7 @@ impl Inner {
             })
             .collect();
         let now_ms = self.time.stamp().now_ms;
-        let ChangeOrigin { reason, author } = self.change_origin.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let ChangeOrigin { reason, author } = self.change_origin.lock().clone();
         let reason = Some(reason).filter(|reason| !reason.is_empty());
         let supers =
             UpdateSupers { membership_index: changed, supers: supers.into_values().collect(), now_ms, reason, author };

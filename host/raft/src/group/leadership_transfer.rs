@@ -3,11 +3,10 @@
 //! Once openraft's leader has asked another replica to lead, it accepts no commands and sends no heartbeats, even if
 //! the transfer fails. After a failed transfer this leader therefore starts a new term.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout_at};
@@ -35,7 +34,7 @@ impl Group {
             let Ok(_guard) = self.inner.change_lock.try_lock() else {
                 return refuse(RefusalCode::Busy, "a change of the group is under way; retry when it is done".into());
             };
-            *self.inner.latest_change.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self.inner.latest_change.lock() = None;
             self.inner.transfer_leadership(core, to, Instant::now() + TRANSFER_TIMEOUT).await
         })
     }

@@ -90,7 +90,7 @@ impl Inner {
     async fn shut_down(inner: &Arc<Self>, writes_checkpoint: bool) {
         inner.stopping.cancel();
         // If the replica was never started, this closes its files.
-        drop(inner.unstarted.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take());
+        drop(inner.unstarted.lock().take());
         // This waits for a start that is under way.
         let _never_started = inner.core.get_or_try_init(|| async { Err(()) }).await;
         if let Some(core) = inner.core.get()
@@ -103,7 +103,7 @@ impl Inner {
         {
             tracing::warn!(%error, "cannot store the state; the next start restores it from the log");
         }
-        let end = inner.log_end.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+        let end = inner.log_end.lock().take();
         if let Some(end) = end {
             end.wait().await;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::outcome::Reply;
+use kernel::Reply;
 use rig::{Node, SuperSetup, TestNetwork, add_voter, group, group_options, in_time, join, key, leader, promote};
 use tokio::time::Duration;
 

@@ -15,11 +15,12 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use parking_lot::{Mutex, MutexGuard};
 use store::{Exclusion, LogChange, LogFile, LogHead, LogPosition, Store};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_stream::Stream;
@@ -69,11 +70,11 @@ struct Shared {
 
 impl Shared {
     fn tail(&self) -> MutexGuard<'_, Tail> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tail.lock()
     }
 
     fn live_entries(&self) -> MutexGuard<'_, LiveEntries> {
-        self.live_entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.live_entries.lock()
     }
 }
 
@@ -105,9 +106,6 @@ impl LogEnd {
 
 impl Log {
     /// Starts a log on an open file.
-    ///
-    /// # Errors
-    /// The log's thread cannot be started.
     pub fn start(
         file: LogFile,
         store: Arc<Store>,
@@ -147,7 +145,6 @@ impl Log {
     }
 
     /// A view of the log that does not keep it open.
-    #[must_use]
     pub fn view(&self) -> LogView {
         LogView(Arc::downgrade(&self.shared))
     }
@@ -157,7 +154,7 @@ impl Log {
         match &self.jobs {
             Jobs::Thread(jobs) => jobs.send(job).await.map_err(|_| io::Error::other("the log's thread has ended")),
             Jobs::Inline(flusher) => {
-                flusher.lock().unwrap_or_else(PoisonError::into_inner).write([job]);
+                flusher.lock().write([job]);
                 Ok(())
             }
         }

@@ -15,9 +15,6 @@ use crate::types::{Snapshot, SnapshotMeta, Types, place, raft_last_applied};
 impl Machine {
     /// Checks that a received snapshot is complete, belongs to this cluster, and ends at the entry that `meta` names.
     /// Reads the whole snapshot. Call this before installing it: an invalid snapshot stops the replica.
-    ///
-    /// # Errors
-    /// The snapshot is invalid or cannot be read.
     pub async fn check_snapshot(&self, meta: &SnapshotMeta, spool: &Spool) -> io::Result<()> {
         let (shared, spool) = (Arc::clone(&self.shared), spool.clone());
         let last = meta.last_log_id.as_ref().map(place);

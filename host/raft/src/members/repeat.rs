@@ -16,7 +16,6 @@ use crate::types::RaftMembership;
 impl Group {
     /// The target of a change that begins now, for [`ChangeRequest::target`](wire::raft::ChangeRequest::target). `None`
     /// if this super knows no replica to which the change applies.
-    #[must_use]
     pub fn change_target(&self, change: &MembershipChange) -> Option<u64> {
         let members = self.inner.core.get()?.members();
         let members = members.membership();

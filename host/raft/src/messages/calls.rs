@@ -1,8 +1,7 @@
 //! The messages of the calls that this crate adds to Raft: forwarded commands, reads, and changes of the group.
 
-use kernel::base::id::{Digest, NodeId};
 use kernel::base::limits::REASON_BYTES;
-use kernel::machine::command::Command;
+use kernel::{Command, Digest, NodeId};
 use store::Exclusion;
 use tonic::Status;
 use wire::GroupError;

@@ -4,9 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use kernel::base::cbor::Codec as _;
-use kernel::base::id::{Digest, NodeId, Term};
-use kernel::machine::command::{Command, StartTerm};
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Command, Digest, NodeId, Rejection, Reply, StartTerm, Term};
 use proptest::option;
 use proptest::prelude::*;
 use prost::Message;

@@ -200,7 +200,7 @@ struct Flow {
     /// Wakes [`Answers`] when an append was sent, or when an entry was invalid.
     sent_notify: Notify,
     /// Why an entry could not be encoded. No more appends are sent after that.
-    invalid_entry: std::sync::Mutex<Option<InvalidEntry>>,
+    invalid_entry: parking_lot::Mutex<Option<InvalidEntry>>,
 }
 
 impl Flow {
@@ -238,7 +238,7 @@ impl Stream for Requests {
                 Some(append)
             }
             Some(Err(error)) => {
-                *this.flow.invalid_entry.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(error);
+                *this.flow.invalid_entry.lock() = Some(error);
                 this.flow.sent_notify.notify_one();
                 None
             }
@@ -302,7 +302,7 @@ impl Answers<'_> {
     }
 
     fn invalid_entry_error(&self) -> Option<RPCError<Types>> {
-        let invalid_entry = self.flow.invalid_entry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let invalid_entry = self.flow.invalid_entry.lock();
         invalid_entry.as_ref().map(|error| RPCError::Unreachable(Unreachable::new(error)))
     }
 }

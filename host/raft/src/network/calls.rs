@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::future::Future;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use parking_lot::Mutex;
 use store::Replica;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -210,7 +211,7 @@ impl Calls {
         if let Some(status) = status.as_ref().filter(|status| status.source().is_none()) {
             return CallError::Refused { address, why: status.message().to_owned() };
         }
-        self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
+        self.inner.channels.lock().remove(&key);
         match status {
             Some(status) if was_not_sent(&status) => {
                 CallError::Refused { address, why: "it closed the connection".into() }
@@ -224,7 +225,7 @@ impl Calls {
         let known = |channels: &Channels| {
             channels.get(&key).filter(|(address, _)| address == &to.address).map(|(_, channel)| channel.clone())
         };
-        if let Some(channel) = known(&self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner)) {
+        if let Some(channel) = known(&self.inner.channels.lock()) {
             return Ok(channel);
         }
         let (dialer, replica) = (self.inner.dialer.clone(), to.clone());
@@ -240,7 +241,7 @@ impl Calls {
             .connect_with_connector(tonic_connector(Box::new(dial_once)))
             .await
             .map_err(|source| CallError::NotSent { address: to.address.clone(), source })?;
-        let mut channels = self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.inner.channels.lock();
         if channels.len() >= CHANNELS {
             channels.clear();
         }

@@ -14,7 +14,6 @@ thread_local! {
 
 /// Derives all random numbers of this thread from a seed, until the returned value is dropped. They include election
 /// timeouts and run ids. This is for simulations, which have one thread.
-#[must_use]
 pub fn seed(seed: u64) -> SeedGuard {
     SEEDED.set(Some(Random::new(seed)));
     SeedGuard(PhantomData)

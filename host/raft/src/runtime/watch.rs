@@ -2,11 +2,12 @@
 //! in random order.
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use openraft::async_runtime::watch::{self, RecvError, SendError};
 use openraft::{OptionalSend, OptionalSync};
+use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 
 /// The lowest bit of the version: set when all senders are gone.
@@ -29,7 +30,7 @@ struct Shared<T> {
 
 impl<T> Shared<T> {
     fn read(&self) -> Ref<'_, T> {
-        Ref(self.value.read().unwrap_or_else(PoisonError::into_inner))
+        Ref(self.value.read())
     }
 
     fn version(&self) -> u64 {
@@ -131,7 +132,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<Watch, T> for Sender<T> 
         F: FnOnce(&mut T) -> bool,
     {
         {
-            let mut value = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
+            let mut value = self.0.value.write();
             if !modify(&mut value) {
                 return false;
             }
@@ -173,7 +174,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<Watch, T> for Receiver
     }
 
     fn borrow_and_update(&mut self) -> Ref<'_, T> {
-        let value = self.shared.value.read().unwrap_or_else(PoisonError::into_inner);
+        let value = self.shared.value.read();
         self.seen = self.shared.version() & !CLOSED;
         Ref(value)
     }
@@ -181,7 +182,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<Watch, T> for Receiver
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use parking_lot::Mutex;
 
     use openraft::async_runtime::watch::{Watch as _, WatchReceiver as _, WatchSender as _};
 
@@ -196,7 +197,7 @@ mod tests {
                 let (mut receiver, order) = (receiver.clone(), Arc::clone(&order));
                 tokio::spawn(async move {
                     receiver.changed().await.unwrap();
-                    order.lock().unwrap().push(number);
+                    order.lock().push(number);
                 })
             })
             .collect();
@@ -208,7 +209,7 @@ mod tests {
         for task in waiting {
             task.await.unwrap();
         }
-        assert!(order.lock().unwrap().iter().copied().eq(0..100));
+        assert!(order.lock().iter().copied().eq(0..100));
     }
 
     #[tokio::test]

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use kernel::State;
 use kernel::base::random::Random;
-use kernel::machine::state::State;
 use openraft::StorageHelper;
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use store::Disk;

@@ -3,9 +3,8 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::LogIndex;
 use kernel::base::random::Random;
-use kernel::machine::state::State;
+use kernel::{LogIndex, State};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StorageHelper};

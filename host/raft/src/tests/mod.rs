@@ -10,10 +10,7 @@ mod suite;
 
 use std::sync::Arc;
 
-use kernel::base::id::{ClusterId, Genesis, NodeId};
-use kernel::machine::command::{Command, CreateCluster, Ip, Join, Super};
-use kernel::machine::settings::Settings;
-use kernel::testing;
+use kernel::{ClusterId, Command, CreateCluster, Genesis, Ip, Join, NodeId, Settings, Super, testing};
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
 
 use crate::{BlockingMode, OpenReplica, ReplicaFiles};

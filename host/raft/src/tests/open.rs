@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{Genesis, LogIndex};
-use kernel::machine::command::Entry;
-use kernel::machine::state::State;
+use kernel::{Entry, Genesis, LogIndex, State};
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{RaftLogReader, StorageHelper};
 use store::{Disk, Identity, SpoolLocation, Store};
@@ -81,8 +79,8 @@ fn a_log_of_another_cluster_or_replica_is_refused() {
     close(start(&disks, identity(0)).unwrap());
 }
 
-fn cluster_with_genesis(genesis: u8) -> kernel::base::id::ClusterId {
-    kernel::base::id::ClusterId { genesis: Genesis([genesis; 16]), ..cluster() }
+fn cluster_with_genesis(genesis: u8) -> kernel::ClusterId {
+    kernel::ClusterId { genesis: Genesis([genesis; 16]), ..cluster() }
 }
 
 #[test]

@@ -3,10 +3,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use kernel::base::id::{LogIndex, RoundId, Term};
-use kernel::machine::command::{Answer, Command, Settle, SlotDecision};
-use kernel::machine::outcome::ClusterEvent;
 use kernel::round::Report;
+use kernel::{Answer, ClusterEvent, Command, LogIndex, RoundId, Settle, SlotDecision, Term};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};
 use store::lossy::{Failure, LossyDisk, Power};

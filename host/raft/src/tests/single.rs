@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kernel::machine::outcome::{ClusterEvent, Rejection};
+use kernel::{ClusterEvent, Rejection};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
@@ -99,10 +99,7 @@ async fn start(disks: &Disks, recorder: Arc<Recorder>) -> (SingleRaft, Machine, 
     (raft, opened.machine, opened.log_end)
 }
 
-async fn write(
-    raft: &SingleRaft,
-    command: kernel::machine::command::Command,
-) -> Result<kernel::machine::outcome::Reply, Rejection> {
+async fn write(raft: &SingleRaft, command: kernel::Command) -> Result<kernel::Reply, Rejection> {
     raft.client_write(command.into()).await.unwrap().data
 }
 

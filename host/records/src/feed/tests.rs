@@ -1,8 +1,8 @@
 use futures_util::FutureExt as _;
-use kernel::base::id::{ClusterId, Genesis, NodeId};
 use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
 use kernel::records::record::Record;
 use kernel::records::tree;
+use kernel::{ClusterId, Genesis, NodeId};
 use store::{Disk, KEEP_SIGNED_ROOTS};
 
 use super::*;

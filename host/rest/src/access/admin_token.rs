@@ -7,13 +7,14 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use config::input::{Limited, is_too_large};
+use kernel::Digest;
 use kernel::base::format::hex;
-use kernel::base::id::Digest;
 use kernel::base::text::decode;
 use net::files::{TOKEN_FILE, write_new};
+use parking_lot::RwLock;
 
 /// The admin token that requests are checked against. Clones share it, so all listeners see a replacement.
 #[derive(Clone, Debug)]
@@ -54,21 +55,16 @@ pub enum TokenError {
 
 impl AdminAuth {
     /// Accepts no admin token.
-    #[must_use]
     pub fn none() -> Self {
         Self { token: Arc::default() }
     }
 
     /// Accepts this token.
-    #[must_use]
     pub fn with_token(token: &str) -> Self {
         Self { token: Arc::new(RwLock::new(Some(Digest::of(token.as_bytes())))) }
     }
 
     /// Loads the token of a data folder, or creates it at the first start.
-    ///
-    /// # Errors
-    /// [`TokenError`], which includes how to fix it.
     pub fn load_or_create(data_dir: &Path) -> Result<Self, TokenError> {
         let path = data_dir.join(TOKEN_FILE);
         let failed = |source| TokenError::File { path: path.clone(), source };
@@ -102,18 +98,15 @@ impl AdminAuth {
     /// Accepts the token of `new` from now on. Returns whether that is a change.
     pub fn replace(&self, new: &Self) -> bool {
         let new = new.digest();
-        std::mem::replace(&mut *self.token.write().unwrap_or_else(PoisonError::into_inner), new) != new
+        std::mem::replace(&mut *self.token.write(), new) != new
     }
 
     pub(super) fn digest(&self) -> Option<Digest> {
-        *self.token.read().unwrap_or_else(PoisonError::into_inner)
+        *self.token.read()
     }
 }
 
 /// Creates a random admin token.
-///
-/// # Errors
-/// [`TokenError::Random`].
 pub fn generate_token() -> Result<String, TokenError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|_| TokenError::Random)?;

@@ -14,7 +14,7 @@ use axum::http::Method;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::operator::names::{OperatorError, OperatorRole};
 use tokio_util::task::AbortOnDropHandle;
 

@@ -5,14 +5,14 @@ use api::events::{
     SuspectEvent, WarningEvent,
 };
 use api::kinds::RecordEventKind;
+use api::text::capture_hint;
 use api::view;
-use kernel::base::id::{Digest, NodeId, RoundId};
-use kernel::base::standing::Standing;
-use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, ClusterEvent, Move, PolicyEventKind};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 use kernel::replay::shadow::RoundDifference;
+use kernel::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Move, NodeId, PolicyEventKind, RoundId, Standing, State,
+};
 use wire::message::FollowerStatus;
 
 use super::Events;

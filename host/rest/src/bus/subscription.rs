@@ -21,7 +21,6 @@ pub enum Start {
 /// The next item of a subscription.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
-    /// An event.
     Event(Arc<Event>),
     /// Events are missing here.
     Gap(Gap),
@@ -55,7 +54,6 @@ impl fmt::Debug for Subscription {
 
 impl Events {
     /// Subscribes to events of these kinds. `None` if the node is stopping.
-    #[must_use]
     pub fn subscribe(&self, start: Start, kinds: &[EventKind]) -> Option<Subscription> {
         let mut kinds = kinds.to_vec();
         kinds.sort_unstable();
@@ -77,7 +75,6 @@ impl Events {
 
 impl Subscription {
     /// Id of the last event that was returned or skipped. A subscription that starts after it continues here.
-    #[must_use]
     pub const fn position(&self) -> EventId {
         EventId { run: self.events.run, number: self.number }
     }

@@ -16,7 +16,6 @@ pub struct DiskFigures {
 
 impl DiskFigures {
     /// Reads the figures from the disk.
-    #[must_use]
     pub fn of(folder: &Path) -> Self {
         Self { space: Space::of(folder).ok(), data_bytes: disk_space::used_by(folder) }
     }

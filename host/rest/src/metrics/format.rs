@@ -17,7 +17,6 @@ pub enum Format {
 
 impl Format {
     /// Its media type.
-    #[must_use]
     pub const fn content_type(self) -> &'static str {
         match self {
             Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -26,7 +25,6 @@ impl Format {
     }
 
     /// The format that a client prefers. Clients that name neither get OpenMetrics, as from the first release.
-    #[must_use]
     pub fn preferred(headers: &HeaderMap) -> Self {
         let (mut open_metrics, mut classic) = (None::<f32>, None::<f32>);
         let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());

@@ -1,7 +1,7 @@
 //! The process and the release that runs in it. The names are those that Prometheus clients in all languages use.
 
 use config::Role;
-use kernel::base::id::ProtocolVersion;
+use kernel::ProtocolVersion;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;

@@ -2,7 +2,7 @@
 
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 
 use super::RecordPosition;
 use crate::Answer;
@@ -37,7 +37,6 @@ pub trait Source: Send + Sync {
 
 /// Whether a seal is missing between a client's position and a batch. `previous` is the seal before this batch. A
 /// client that starts with the oldest stored record, at log index 0, misses nothing.
-#[must_use]
 pub fn is_gap(after: RecordPosition, previous: LogIndex) -> bool {
     after.sealed_at > LogIndex(0) && previous > after.sealed_at
 }

@@ -7,9 +7,8 @@ use api::request::{AddOperator, Reason};
 use api::view::{Changed, OperatorView, Operators};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::base::id::Digest;
-use kernel::machine::command::Operation;
 use kernel::operator::names::NamedOperator;
+use kernel::{Digest, Operation};
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery, parse_id};
 
 use crate::App;

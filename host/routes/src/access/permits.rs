@@ -4,7 +4,7 @@ use api::problem::{Code, Problem};
 use api::request::{IssuePermit, PermitRole, RevokePermit};
 use api::view::{Changed, PermitView, Permits};
 use axum::extract::State;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use kernel::members::admission::Terms;
 use kernel::supers::permits::TrustedRole;
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};

@@ -8,7 +8,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadQuery};
 use rest::store_failed;

@@ -3,7 +3,7 @@
 use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, current_key};
 use axum::extract::State;
-use kernel::base::id::{LogIndex, NodeId};
+use kernel::{LogIndex, NodeId};
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};

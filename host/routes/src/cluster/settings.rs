@@ -6,11 +6,9 @@ use api::view::{Difference, EffectiveFrom, SettingKeys, SettingsChanged, Setting
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::base::id::RoundId;
-use kernel::machine::command::{Operation, SettingChange};
-use kernel::machine::outcome::Rejection;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::operator::preview::SettingEffect;
+use kernel::{Operation, Rejection, RoundId, SettingChange};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::tag::IfNoneMatch;
 use serde_json::Value;

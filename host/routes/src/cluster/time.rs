@@ -4,7 +4,7 @@ use api::problem::Problem;
 use api::request::{Reason, RewindBody};
 use api::view::{Changed, Rewound};
 use axum::extract::State;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use rest::input::JsonBody;
 
 use crate::App;

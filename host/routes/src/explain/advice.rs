@@ -4,7 +4,7 @@
 
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult};
 

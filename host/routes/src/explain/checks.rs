@@ -2,7 +2,7 @@
 
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use kernel::checks::CheckMode;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
 use kernel::settlement::grounds::PingResult;

@@ -6,7 +6,7 @@ use api::problem::{Code, Problem};
 use api::view::current_key;
 use api::view::explanation::Explanation;
 use axum::extract::State;
-use kernel::base::id::{NodeId, RoundId};
+use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
 use serde::Deserialize;

@@ -3,9 +3,9 @@
 use api::notify::without_standing;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, IncidentView, KeyView};
+use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::base::format::{pluralize, rounds};
-use kernel::base::standing::Standing;
 
 use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;

@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 
 use api::view::{MemberChecks, name_of};
-use kernel::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Seat};
-use kernel::base::standing::Standing;
 use kernel::checks::report::CheckReport;
-use kernel::machine::outcome::{Move, MoveCause, RoundRecord};
-use kernel::machine::state::State;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
+use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
 use store::{MoveKey, Seek, Store, StoreError};
 use supernode::incident::{self, PAGE};
 use wire::message::Incident;

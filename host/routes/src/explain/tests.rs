@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::base::format::format_duration;
 use kernel::base::random::Random;
-use kernel::machine::command::{Answer, Command, Leave, Operation, Settle};
-use kernel::machine::settings::Settings;
 use kernel::members::QueueState;
 use kernel::members::owner::OwnerAction;
 use kernel::replay::outlook::Projection;
 use kernel::round::cause;
+use kernel::{Answer, Command, Leave, Operation, Settings, Settle};
 use store::Disk;
 use supernode::test_cluster::TestCluster;
 

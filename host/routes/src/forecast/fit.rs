@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use api::view::ForecastFit;
+use kernel::State;
 use kernel::base::format::pluralize;
-use kernel::machine::state::State;
 use kernel::members::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
 use kernel::round::Presence;
 use score::Scorer;
@@ -70,7 +70,6 @@ struct Case {
 
 impl StoredHours {
     /// Takes the hours from the state.
-    #[must_use]
     pub fn of(state: &State) -> Self {
         let calendar = state.meta.calendar.as_ref();
         let hours = calendar.and_then(|calendar| calendar.hour.checked_sub(calendar.first_forecast_hour?));
@@ -83,9 +82,6 @@ impl StoredHours {
     }
 
     /// Fits and scores the constants. Takes seconds for a large cluster.
-    ///
-    /// # Errors
-    /// [`FitError`].
     pub fn fit(&self) -> Result<ForecastFit, FitError> {
         if self.forecast_hours < MIN_HOURS {
             let missing_hours = MIN_HOURS - self.forecast_hours + self.hours_until_forecasts;

@@ -5,10 +5,8 @@ use api::request::{EndpointBody, Reason};
 use api::view::ApprovedEndpoint;
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::base::id::NodeId;
 use kernel::checks::service::{Endpoint, ServiceError};
-use kernel::machine::command::Operation;
-use kernel::machine::outcome::Reply;
+use kernel::{NodeId, Operation, Reply};
 use rest::input::JsonBody;
 
 use crate::App;

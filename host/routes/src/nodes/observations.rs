@@ -6,9 +6,9 @@ use std::sync::Arc;
 use api::problem::Problem;
 use api::view::{MemberChecks, NodeObservation, OtherNode};
 use config::Role;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
+use kernel::State as Cluster;
 use kernel::checks::report::CheckedRound;
-use kernel::machine::state::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
 use supernode::connected_followers::ConnectedFollowers;
@@ -41,9 +41,6 @@ pub struct Observations {
 
 impl Observations {
     /// Reads the live data.
-    ///
-    /// # Errors
-    /// `wrong_role` on a node that is not a super.
     pub fn read(app: &App, caller: Caller) -> Result<Self, Problem> {
         let part = &app.part;
         // A super that has not joined a group yet does not know any other super.

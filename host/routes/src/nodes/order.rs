@@ -2,8 +2,8 @@
 
 use api::problem::Problem;
 use api::view::last_answer_ms;
-use kernel::base::id::NodeId;
-use kernel::machine::state::State as Cluster;
+use kernel::NodeId;
+use kernel::State as Cluster;
 
 use crate::nodes::list::{Row, STANDINGS};
 use crate::nodes::observations::Observations;
@@ -51,9 +51,6 @@ const FIELDS: [(&str, SortField); 13] = [
 
 impl Order {
     /// Parses the parameter `sort`.
-    ///
-    /// # Errors
-    /// `bad_query` with the possible values.
     pub fn parse(text: &str) -> Result<Self, Problem> {
         parse_sort(text, &FIELDS).map(|(field, is_descending)| Self { field, is_descending })
     }

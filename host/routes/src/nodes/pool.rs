@@ -1,18 +1,19 @@
 //! The pool of checked endpoints, for load balancers and service discovery.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use api::problem::Problem;
 use api::view::{PoolEntryView, PoolState, PoolView, nonzero_round};
 use axum::extract::State;
 use axum::response::IntoResponse;
-use kernel::base::id::{Digest, LogIndex, NodeId};
+use kernel::State as Cluster;
 use kernel::checks::CheckMode;
 use kernel::checks::pool::PoolEntry;
 use kernel::checks::service::Endpoint;
-use kernel::machine::state::State as Cluster;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, LogIndex, NodeId};
+use parking_lot::Mutex;
 use rest::input::{QueryParams, ReadLevel};
 use rest::tag::IfNoneMatch;
 use serde::{Deserialize, Serialize};
@@ -36,7 +37,7 @@ pub struct PoolCache(Arc<Mutex<(LogIndex, Arc<PoolSnapshot>)>>);
 impl PoolCache {
     /// Reads the pool, at most once for each log index.
     pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock();
         let (applied, snapshot) = &mut *cached;
         if *applied != state.meta.applied {
             let rows: Vec<Row> = state.pool().into_iter().map(Row::from).collect();
@@ -234,7 +235,7 @@ fn render<'a>(format: PoolFormat, view: PoolView, entries: impl Iterator<Item = 
 
 #[cfg(test)]
 mod tests {
-    use kernel::machine::settings::Settings;
+    use kernel::Settings;
 
     use super::*;
     use supernode::test_cluster::TestCluster;

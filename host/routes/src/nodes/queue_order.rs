@@ -4,9 +4,10 @@
 //! orders that clients have started to read are stored for a while, and later pages use the order of the first one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::{NodeId, RoundId};
+use kernel::{NodeId, RoundId};
+use parking_lot::Mutex;
 
 /// Maximum number of stored orders: one minute of the shortest rounds.
 const MAX_ORDERS: usize = 128;
@@ -37,9 +38,9 @@ impl QueueOrders {
         self.lock().get(&round).cloned()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<RoundId, Arc<[NodeId]>>> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<RoundId, Arc<[NodeId]>>> {
         // The map is consistent even if a thread panicked.
-        self.orders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.orders.lock()
     }
 }
 

@@ -5,9 +5,8 @@ use api::request::{Reason, RemoveAbsentBody};
 use api::view::{Changed, Removed};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::base::id::NodeId;
-use kernel::machine::command::Operation;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
+use kernel::{NodeId, Operation};
 use rest::input::JsonBody;
 
 use crate::App;

@@ -3,10 +3,10 @@
 use api::problem::Problem;
 use api::view::{HeldMember, MemberSummary, non_empty};
 use axum::extract::State;
-use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
+use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadQuery};
 
 use crate::App;

@@ -5,10 +5,9 @@ use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, Payl
 use api::problem::{Code, Problem};
 use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
-use kernel::base::id::NodeId;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::members::Member;
+use kernel::{FeatureLevel, NodeId};
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};

@@ -3,7 +3,7 @@
 use api::problem::{Code, Problem};
 use api::view::AccountView;
 use axum::extract::State;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use rest::input::{QueryParams, ReadQuery};
 
 use crate::App;

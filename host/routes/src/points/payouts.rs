@@ -9,11 +9,10 @@ use api::view::{
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
+use kernel::State as Cluster;
 use kernel::base::plain;
-use kernel::machine::command::Operation;
-use kernel::machine::outcome::Reply;
-use kernel::machine::state::State as Cluster;
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRow};
+use kernel::{Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, page_of_map};

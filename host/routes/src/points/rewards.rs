@@ -3,8 +3,8 @@
 use api::problem::Problem;
 use api::view::{PageLinks, RewardView, Rewards};
 use axum::extract::State;
-use kernel::base::id::NodeId;
-use kernel::machine::state::State as Cluster;
+use kernel::NodeId;
+use kernel::State as Cluster;
 use kernel::members::Member;
 use rest::access::Caller;
 use rest::input::QueryParams;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
 use rest::store_failed;
 use store::Store;

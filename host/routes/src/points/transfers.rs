@@ -6,8 +6,7 @@ use api::problem::Problem;
 use api::view::TransferDone;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::Reply;
+use kernel::{Command, Reply};
 
 use crate::App;
 use crate::operate::unexpected_reply;

@@ -7,13 +7,11 @@ use api::request::SetApprovers;
 use api::view::{ApprovalsView, ApproversView, PolicyApproved, non_empty};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::base::id::Digest;
-use kernel::machine::command::{Command, Operation};
-use kernel::machine::outcome::Rejection;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::policies::approval::Approval;
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
+use kernel::{Command, Digest, Operation, Rejection};
 use rest::input::{BODY_BYTES, QueryParams, ReadQuery, body, parse_object};
 
 use crate::App;

@@ -5,7 +5,7 @@ use api::request::ShadowBody;
 use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use kernel::policies::decide::Slot;
 use rest::input::JsonBody;
 

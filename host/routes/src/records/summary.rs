@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::problem::Problem;
 use axum::extract::State;
-use kernel::machine::state::State as Cluster;
+use kernel::State as Cluster;
 use kernel::records::certificate::Verdict;
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;

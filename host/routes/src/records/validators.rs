@@ -6,10 +6,8 @@ use api::request::{AddValidator, Reason, RetryBody};
 use api::view::{Changed, UnsealedView, ValidatorView, ValidatorsView};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Command, Operation};
-use kernel::machine::outcome::Reply;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
+use kernel::{Command, NodeId, Operation, Reply};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
 use serde::Deserialize;
 use supernode::records::hub::CollectorFailure;
@@ -153,7 +151,7 @@ pub async fn evidence(
         let payload = from_base64(&body.payload).ok_or_else(|| wrong("payload: not valid base64"))?;
         let signature = from_base64(&body.signature).and_then(|bytes| bytes.try_into().ok());
         let signature: [u8; 64] = signature.ok_or_else(|| wrong("signature: expected 64 bytes in base64"))?;
-        Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::base::id::Signature(signature) })
+        Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::Signature(signature) })
     };
     let evidence = Evidence {
         validator: parse_id("validator", &body.validator)?,

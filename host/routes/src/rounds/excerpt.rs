@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use axum::extract::State;
-use kernel::base::id::{Digest, LogIndex};
+use kernel::{Digest, LogIndex};
 use rest::input::QueryParams;
 use rest::store_failed;
 use serde::Deserialize;

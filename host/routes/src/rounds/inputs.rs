@@ -7,14 +7,12 @@ use api::view::{
 };
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
+use kernel::State as Cluster;
 use kernel::base::format::hex;
-use kernel::base::id::{Digest, NodeId, RoundId};
-use kernel::machine::command::{Answer, Settle};
-use kernel::machine::outcome::SlotRecord;
-use kernel::machine::state::State as Cluster;
 use kernel::policies::columns::{DecisionInputs, Inputs};
 use kernel::policies::decide::{Fault, Slot};
 use kernel::policies::{PolicyRow, inflate_delta};
+use kernel::{Answer, Digest, NodeId, RoundId, Settle, SlotRecord};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;
@@ -295,7 +293,7 @@ impl RebuiltCall<'_> {
         let (m, bytes) = (&self.inputs.members, self.row.description.memory_bytes as usize);
         let node = self.queue.get(at).copied().unwrap_or(NodeId([0; 32]));
         let name = self.state.members.get(&node).map(|member| member.profile.name.clone());
-        let memory = |of: &[u8]| hex(of.get(at * bytes..(at + 1) * bytes).unwrap_or_default());
+        let memory = |of: &[u8]| hex(of.get(at * bytes..(at + 1) * bytes).unwrap_or_default()).to_string();
         let answer = match (&self.settle.ban.answer, &self.settle.reward.answer, self.inputs.slot) {
             (Answer::Columns(columns), _, Slot::Ban) => Some(RowAnswer::Judged(JudgedView {
                 standing: of(&columns.standing, at),

@@ -3,10 +3,9 @@
 use api::problem::{Code, Problem};
 use api::view::HistoryLinks;
 use axum::extract::State;
-use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::outcome::RoundRecord;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use kernel::{NodeId, RoundId, RoundRecord};
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};

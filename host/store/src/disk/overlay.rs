@@ -5,8 +5,8 @@ use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use redb::StorageBackend;
 
 use super::verified::PAGE_BYTES;
@@ -28,10 +28,6 @@ impl Overlay {
     pub(super) fn new(file: File) -> io::Result<Self> {
         let len = file.metadata()?.len();
         Ok(Self(Mutex::new(Layers { file, file_len: len, len, changed: BTreeMap::new() })))
-    }
-
-    fn layers(&self) -> MutexGuard<'_, Layers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -55,11 +51,11 @@ const fn page_start(offset: u64) -> u64 {
 
 impl StorageBackend for Overlay {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.layers().len)
+        Ok(self.0.lock().len)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let (layers, end) = (self.layers(), offset.saturating_add(out.len() as u64));
+        let (layers, end) = (self.0.lock(), offset.saturating_add(out.len() as u64));
         if end > layers.len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -71,7 +67,7 @@ impl StorageBackend for Overlay {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut layers = self.layers();
+        let mut layers = self.0.lock();
         (layers.len, layers.file_len) = (len, layers.file_len.min(len));
         layers.changed.retain(|start, _| *start < len);
         Ok(())
@@ -82,7 +78,7 @@ impl StorageBackend for Overlay {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let Layers { file, file_len, changed, .. } = &mut *self.layers();
+        let Layers { file, file_len, changed, .. } = &mut *self.0.lock();
         for start in (page_start(offset)..offset + data.len() as u64).step_by(PAGE_BYTES) {
             let page = match changed.entry(start) {
                 Entry::Occupied(page) => page.into_mut(),

@@ -7,8 +7,9 @@
 
 use std::io;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use redb::{BackendError, StorageBackend};
 
 use super::last_commit::LastCommit;
@@ -65,10 +66,6 @@ impl Verified {
         Ok(Self { disk, checksums: Mutex::new(checksums), last_commit, status })
     }
 
-    fn checksums(&self) -> MutexGuard<'_, Vec<u32>> {
-        self.checksums.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn damaged(&self, what: String) -> io::Error {
         io::Error::other(self.status.report(what))
     }
@@ -96,7 +93,7 @@ impl StorageBackend for Verified {
         }
         for (page, bytes) in (page_at(offset)..).zip(out.chunks(PAGE_BYTES)) {
             let found = crc32fast::hash(bytes);
-            if self.checksums().get(page) != Some(&found) {
+            if self.checksums.lock().get(page) != Some(&found) {
                 return Err(self.damaged(format!("the page at byte {} has a wrong checksum", page * PAGE_BYTES)));
             }
         }
@@ -105,7 +102,7 @@ impl StorageBackend for Verified {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.set_len(len)?;
-        self.checksums().resize(page_at(len), crc32fast::hash(&[0; PAGE_BYTES]));
+        self.checksums.lock().resize(page_at(len), crc32fast::hash(&[0; PAGE_BYTES]));
         Ok(())
     }
 
@@ -128,7 +125,7 @@ impl StorageBackend for Verified {
         self.disk.write(offset, data)?;
         for (page, bytes) in (page_at(offset)..).zip(data.chunks(PAGE_BYTES)) {
             let written = crc32fast::hash(bytes);
-            if let Some(checksum) = self.checksums().get_mut(page) {
+            if let Some(checksum) = self.checksums.lock().get_mut(page) {
                 *checksum = written;
             }
         }

@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use kernel::base::id::{MemberNumber, RoundId};
-use kernel::machine::outcome::RoundRecord;
+use kernel::{MemberNumber, RoundId, RoundRecord};
 use redb::ReadOnlyTable;
 
 use super::{Caveat, Tally};

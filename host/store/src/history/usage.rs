@@ -17,9 +17,6 @@ const SAMPLED_BYTES: u64 = 4 << 20;
 
 impl Store {
     /// The extent of history, and how fast it grows. Queued results are left out, so that this causes no write.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn history_usage(&self) -> Result<HistoryUsage, StoreError> {
         let reader = self.database.begin_read().map_err(disk_error)?;
         let meta = meta::read(&reader)?.unwrap_or_default();

@@ -17,7 +17,7 @@ fn blanks(term: u64, indexes: std::ops::Range<u64>) -> LogChange {
 }
 
 fn identity(draw: &mut Draw) -> Identity {
-    let cluster = ClusterId { id: draw.text(), genesis: kernel::base::id::Genesis([draw.below(256) as u8; 16]) };
+    let cluster = ClusterId { id: draw.text(), genesis: kernel::Genesis([draw.below(256) as u8; 16]) };
     Identity { cluster, replica: draw.number(), key: draw.node() }
 }
 

@@ -12,7 +12,7 @@
 //! The digest decides whether a write has survived a power cut. A CRC would not do: an author could choose a record
 //! whose CRC stays the same when a sector is lost.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use minicbor::{Decode, Encode};
 
 use super::rows::End;

@@ -9,10 +9,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{Digest, LogIndex};
+use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -129,13 +129,9 @@ impl Index {
         Ok(Self { buffer_records, buffers: Mutex::new(buffers) })
     }
 
-    fn lock_buffers(&self) -> MutexGuard<'_, IndexBuffers> {
-        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Collected entries with the same first eight bytes as a digest.
     pub(crate) fn find(&self, range: &RangeInclusive<DigestEntry>) -> Vec<DigestEntry> {
-        let buffers = self.lock_buffers();
+        let buffers = self.buffers.lock();
         let of = |buffer: &IndexBuffer| buffer.entries.range(range.clone()).copied().collect::<Vec<_>>();
         [of(&buffers.collected), of(&buffers.writing)].concat()
     }
@@ -143,7 +139,7 @@ impl Index {
     /// Adds the digests of a sealed batch, from its [row](unindexed_row).
     pub(crate) fn collect(&self, at: LogIndex, row: &[u8]) {
         let entries = entries(at, row.as_chunks::<8>().0.iter().copied().map(u64::from_be_bytes));
-        let mut buffers = self.lock_buffers();
+        let mut buffers = self.buffers.lock();
         // After a start, the checks begin at the digest of a new record. It is random, so that short process runs do
         // not always check the same rows.
         buffers.checked_up_to = buffers.checked_up_to.or(entries.first().copied());
@@ -155,13 +151,13 @@ impl Index {
 
     /// Whether enough records were sealed for a checkpoint.
     pub(crate) fn is_behind(&self) -> bool {
-        self.lock_buffers().new_records > self.buffer_records / CHECKPOINT_DIVISOR
+        self.buffers.lock().new_records > self.buffer_records / CHECKPOINT_DIVISOR
     }
 
     /// Writes some collected entries and deletes some rows of pruned batches, in proportion to the batches and records
     /// that were sealed since the last checkpoint.
     pub(crate) fn advance(&self, transaction: &WriteTransaction, pruned: LogIndex) -> Result<IndexChanges, StoreError> {
-        let buffers = self.lock_buffers();
+        let buffers = self.buffers.lock();
         let (batches, records, checked_up_to) = (buffers.new_batches, buffers.new_records, buffers.checked_up_to);
         let to_write: Vec<DigestEntry> =
             buffers.writing.entries.iter().take(records * WRITES_PER_RECORD).copied().collect();
@@ -189,7 +185,7 @@ impl Index {
 
     /// Updates the index after a checkpoint is committed.
     pub(crate) fn commit(&self, changes: &IndexChanges) {
-        let mut buffers = self.lock_buffers();
+        let mut buffers = self.buffers.lock();
         (buffers.checked_up_to, buffers.new_batches, buffers.new_records) = (changes.checked_up_to, 0, 0);
         buffers.finished.drain(..changes.finished);
         if let Some(last) = changes.written {

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use kernel::base::id::{Digest, IdPrefix, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{Digest, IdPrefix, LogIndex};
 
 use super::Records;
 use super::index::entry_range;
@@ -54,9 +54,6 @@ impl Records {
     /// batches, and never more than 1,000. Their total stored size is at most `max_bytes`, except if the first batch
     /// alone is larger. Pruned batches, and skipped ones that never arrived, are left out. The batch after them then
     /// names a previous seal that was not returned.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn after(&self, at: LogIndex, max_bytes: usize, max: usize) -> Result<Vec<SealedBatch>, StoreError> {
         self.read_batches(|open| {
             let view = open.view();
@@ -80,17 +77,11 @@ impl Records {
     }
 
     /// The sealed batch whose seal has this log index.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn sealed_at(&self, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
         self.read_batches(|open| sealed(&open.segments, &open.view(), at))
     }
 
     /// The sealed batch with this number.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn by_batch(&self, batch: u64) -> Result<Option<SealedBatch>, StoreError> {
         self.read_batches(|open| {
             let view = open.view();
@@ -103,17 +94,11 @@ impl Records {
 
     /// The sealed batch of a record, and the record's position in it. If several batches have the record, returns the
     /// latest: supers delete the digests of expired records, so the same record may be accepted again.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn by_digest(&self, digest: &Digest) -> Result<Option<(SealedBatch, u32)>, StoreError> {
         self.latest_between(digest, digest, |found| found == *digest)
     }
 
     /// The digests of stored records that begin with these digits, at most 10.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn digests_with(&self, prefix: &IdPrefix) -> Result<BTreeSet<Digest>, StoreError> {
         let (digests, mut found) = (prefix.digests(), BTreeSet::new());
         self.latest_between(digests.start(), digests.end(), |digest| {
@@ -156,9 +141,6 @@ impl Records {
 
     /// Positions of the sealed records after a sequence number, ascending. Returns at most `limit`, and never more than
     /// 1,000. Records of batches that are not stored are left out.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn by_sequence(&self, after: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let mut positions = Vec::new();
@@ -184,9 +166,6 @@ impl Records {
 
     /// Positions of the last sealed records before a sequence number, ascending. Has the same limits as
     /// [`Records::by_sequence`].
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn before_sequence(&self, before: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
         let limit = limit.clamp(1, PAGE);
         let mut positions = Vec::new();
@@ -211,9 +190,6 @@ impl Records {
     }
 
     /// When the first stored record was ordered, ms since 1970; `None` if no record is stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn oldest_ms(&self) -> Result<Option<u64>, StoreError> {
         self.read(|view| {
             let Some((key, row)) = view.first(Table::Sequences, ALL)? else {
@@ -225,9 +201,6 @@ impl Records {
     }
 
     /// Totals of the stored records.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn totals(&self) -> Result<RecordTotals, StoreError> {
         self.read(|view| {
             let tally = view.tally()?;

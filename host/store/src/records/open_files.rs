@@ -4,10 +4,11 @@
 //! them to the database. Only a checkpoint changes the list of segments: a new segment is created before it, and unused
 //! ones are deleted after it. Every listed segment therefore exists after any crash.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::{fmt, io};
 
-use kernel::base::id::{Genesis, LogIndex};
+use kernel::{Genesis, LogIndex};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use redb::{Database, ReadableDatabase as _, TableHandle as _};
 
 use super::change::Change;
@@ -109,17 +110,17 @@ impl OpenFiles {
 
     /// The index after the last durable write.
     pub(crate) fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.view.read())
     }
 
     fn publish(&self, view: View) {
         let view = Arc::new(view);
         // The old view is freed after the lock is released.
-        let _old = std::mem::replace(&mut *self.view.write().unwrap_or_else(PoisonError::into_inner), view);
+        let _old = std::mem::replace(&mut *self.view.write(), view);
     }
 
     fn writer(&self) -> Result<MutexGuard<'_, Writer>, StoreError> {
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let writer = self.writer.lock();
         self.segments.check_intact()?;
         if writer.is_unfinished { Err(disk_error(redb::Error::PreviousIo)) } else { Ok(writer) }
     }

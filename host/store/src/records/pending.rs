@@ -1,6 +1,6 @@
 //! Stores a batch before a validator signs it: its records, and the root to sign.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::records::order::BatchContents;
 
 use super::Records;
@@ -64,9 +64,6 @@ impl Records {
     }
 
     /// The contents of a stored batch that is not sealed.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn contents(&self, batch: u64) -> Result<Option<BatchContents>, StoreError> {
         self.read_batches(|open| {
             let location: Option<Location> = open.view().value(Table::PendingLocations.key(batch))?;
@@ -75,9 +72,6 @@ impl Records {
     }
 
     /// The stored batches that are not sealed, ascending. Returns at most 65,536, because no more can be pending.
-    ///
-    /// # Errors
-    /// [`StoreError::MustReopen`].
     pub fn pending(&self) -> Result<Vec<u64>, StoreError> {
         self.read(|view| {
             let rows = view.rows(Table::PendingLocations, ALL, Direction::Forward)?;

@@ -3,9 +3,9 @@
 //! A segment is deleted with its last batch. Batches that would keep a mostly unused segment move to the active one:
 //! pending ones whenever batches are pruned, because some are never sealed, and sealed ones at a start.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 
 use super::change::Change;
 use super::rows::{self, End, Head, Location, SealedLocation};
@@ -25,18 +25,12 @@ impl Records {
     /// `keep_bytes`, or the oldest was ordered before `older_than_ms` (ms since 1970). The newest batch is never
     /// deleted. One call deletes a limited number of batches and returns whether more are due. Pruned batches are not
     /// missing: [`Records::complete_to`] never decreases.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn prune(&self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) -> Result<bool, StoreError> {
         self.prune_at_most(BATCHES, keep_bytes, older_than_ms)
     }
 
     /// Deletes all batches that [`Records::prune`] would, and compacts the files if a quarter of them is free. Returns
     /// the number of bytes by which they have shrunk.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`], [`StoreError::DamagedFile`] or [`StoreError::MustReopen`].
     pub fn shrink(&mut self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) -> Result<u64, StoreError> {
         let before = self.occupied_bytes()?;
         while self.prune_at_most(DELETIONS_PER_STEP, keep_bytes, older_than_ms)? {}
@@ -53,7 +47,7 @@ impl Records {
     }
 
     fn compact(&mut self) -> Result<(), StoreError> {
-        let files = self.files.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let files = self.files.get_mut();
         let open = files.take().and_then(Arc::into_inner).ok_or_else(|| disk_error(redb::Error::PreviousIo))?;
         compact_segments(&open)?;
         // Otherwise only new seals delete the digests of pruned batches.

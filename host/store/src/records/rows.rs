@@ -1,8 +1,8 @@
 //! The rows of the index of records: keys, encodings, and checks.
 
-use kernel::base::id::{Digest, Genesis, LogIndex};
 use kernel::records::order::BatchContents;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{Digest, Genesis, LogIndex};
 use minicbor::{Decode, Encode};
 use redb::ReadableTable;
 

@@ -35,9 +35,6 @@ impl Records {
     /// Stores sealed batches, whose certificates were checked, in one durable write; returns an answer for each,
     /// in order. They are then no longer pending. Deletes the signed roots of sealed batches whose numbers are
     /// more than `keep_batches` below the newest sealed one. Nodes pass [`KEEP_SIGNED_ROOTS`].
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn seal(&self, batches: &[SealedBatch], keep_batches: u64) -> Result<Vec<SealResult>, StoreError> {
         self.persist_and_seal(&[], batches, keep_batches).map(|(_, results)| results)
     }

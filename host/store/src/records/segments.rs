@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-use kernel::base::id::Genesis;
+use kernel::Genesis;
+use parking_lot::{RwLock, RwLockReadGuard};
 use redb::StorageBackend;
 
 use super::frame::{self, RowChange};
@@ -143,14 +143,14 @@ impl Segments {
 
     /// Keeps segments from being deleted. A reader calls this before it gets its view.
     pub(super) fn pin(&self) -> RwLockReadGuard<'_, ()> {
-        self.readers.read().unwrap_or_else(PoisonError::into_inner)
+        self.readers.read()
     }
 
     /// Deletes the files that the index does not list. The folder is not flushed: if a power cut brings a file back,
     /// the next start deletes it.
     pub(super) fn remove_unlisted(&self, listed: &BTreeMap<u64, End>) -> Result<(), StoreError> {
         // Wait for the readers whose views are older than the list.
-        drop(self.readers.write().unwrap_or_else(PoisonError::into_inner));
+        drop(self.readers.write());
         let mut unlisted = self.folder.list().map_err(disk_error)?;
         unlisted.retain(|number| !listed.contains_key(number));
         unlisted.into_iter().try_for_each(|number| self.folder.remove(number)).map_err(disk_error)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use minicbor::{Decode, Encode};
 use redb::{Database, ReadOnlyTable, ReadableDatabase as _, WriteTransaction};
 

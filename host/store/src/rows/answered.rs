@@ -1,8 +1,7 @@
 //! An operator's request with an idempotency key, and its answer.
 
-use kernel::base::id::LogIndex;
-use kernel::machine::outcome::RowWrite;
 use kernel::operator::idempotency::AnsweredRequest;
+use kernel::{LogIndex, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -33,8 +32,7 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::RoundId;
-    use kernel::machine::outcome::Reply;
+    use kernel::{Reply, RoundId};
 
     use super::*;
     use crate::rows::check;

@@ -1,6 +1,6 @@
 //! A ban with its grounds. It is stored until its member is removed, whatever the limit of history is.
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::settlement::grounds::BanRecord;
 use redb::{ReadableTable, WriteTransaction};
 
@@ -58,9 +58,6 @@ fn read_all(
 
 impl Store {
     /// The bans of a member since feature level 3, oldest first. Each names the key that the member had then.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
         read_all(&self.reader()?.open_table(BANS).map_err(disk_error)?, node)
     }
@@ -68,10 +65,8 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, RoundId};
-    use kernel::base::standing::Standing;
-    use kernel::machine::outcome::{Move, MoveCause, RowWrite};
     use kernel::settlement::grounds::Hits;
+    use kernel::{LogIndex, Move, MoveCause, RoundId, RowWrite, Standing};
 
     use super::*;
     use crate::Disk;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::records::order::Batch;
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -39,10 +39,9 @@ pub(crate) fn write(transaction: &WriteTransaction, number: u64, row: Option<&Ba
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, RoundId};
-    use kernel::base::units::Points;
     use kernel::records::order::BatchEntry;
     use kernel::records::seal::StoredSeal;
+    use kernel::{LogIndex, Points, RoundId};
 
     use super::*;
     use crate::rows::check;

@@ -1,8 +1,7 @@
 //! An entry of the change log. Like moves, it uses the part of the history's disk limit that is reserved for audit
 //! data.
 
-use kernel::base::id::LogIndex;
-use kernel::machine::outcome::ChangeLogEntry;
+use kernel::{ChangeLogEntry, LogIndex};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::append::append;
@@ -52,7 +51,7 @@ pub(crate) fn drop_oldest(
 
 #[cfg(test)]
 mod tests {
-    use kernel::machine::command::AuthMethod;
+    use kernel::AuthMethod;
 
     use super::*;
     use crate::rows::check;

@@ -1,7 +1,7 @@
 //! The file with a validator's checkpoint: SHA-256 of the rest, then CBOR. Without the checksum, a validator would
 //! blame the supers for a fault of its own disk.
 
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::replay::audit::Checkpoint;
 
 use crate::error::StoreError;
@@ -10,15 +10,11 @@ use crate::rows::{decode, encode};
 const TABLE: &str = "checkpoint";
 
 /// The contents of the file.
-///
-/// # Errors
-/// [`StoreError::Damaged`].
 pub fn pack_checkpoint(checkpoint: &Checkpoint) -> Result<Vec<u8>, StoreError> {
     encode(TABLE, checkpoint).map(|bytes| [Digest::of(&bytes).0.as_slice(), &bytes].concat())
 }
 
 /// The checkpoint in a file; `None` if the file is damaged.
-#[must_use]
 pub fn unpack_checkpoint(file: &[u8]) -> Option<Checkpoint> {
     let (_, bytes) = file.split_first_chunk().filter(|(checksum, bytes)| Digest(**checksum) == Digest::of(bytes))?;
     decode(TABLE, 0, bytes).ok()

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::Digest;
-use kernel::machine::outcome::RowWrite;
+use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::records::order::BatchContents;
 use redb::{ReadTransaction, WriteTransaction};
 

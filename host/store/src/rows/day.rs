@@ -1,9 +1,8 @@
 //! The points of deleted rounds, added up per member. One sum covers the rounds of one day (UTC) under one reward
 //! policy, so that every point can still be traced to a policy. [Subtotals](super::subtotal) divide a day further.
 
-use kernel::base::id::{Digest, LogIndex, MemberNumber, RoundId};
-use kernel::machine::outcome::RoundRecord;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -109,7 +108,6 @@ pub(crate) fn newest(transaction: &WriteTransaction) -> Result<Option<Day>, Stor
     days.last().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }
 
-/// The oldest day.
 pub(crate) fn oldest(days: &impl ReadableTable<u64, &'static [u8]>) -> Result<Option<Day>, StoreError> {
     days.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value())).transpose()
 }

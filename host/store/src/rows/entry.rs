@@ -8,10 +8,8 @@ use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
-use kernel::base::id::{LogIndex, Seat};
-use kernel::machine::command::{Command, Settle};
-use kernel::machine::features::FeatureLevel;
 use kernel::round::PartialReport;
+use kernel::{Command, FeatureLevel, LogIndex, Seat, Settle};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 

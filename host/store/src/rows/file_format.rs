@@ -1,6 +1,6 @@
 //! The description of a file: its format, the release that wrote it, and the size of its history.
 
-use kernel::machine::features::FeatureLevel;
+use kernel::FeatureLevel;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
@@ -58,7 +58,6 @@ impl FileFormat {
         Self { format: WITHOUT_LEVELS, release: env!("CARGO_PKG_VERSION").to_owned() }
     }
 
-    /// The format of a new file with a log.
     pub(crate) fn new_log() -> Self {
         Self { format: LOG, ..Self::new() }
     }
@@ -108,7 +107,6 @@ impl FileFormat {
     }
 }
 
-/// Reads the format of a file.
 pub(crate) fn read(reader: &ReadTransaction) -> Result<FileFormat, StoreError> {
     let table = reader.open_table(ABOUT).map_err(|error| StoreError::damaged(TABLE, FORMAT_KEY, error))?;
     let row = table.get(FORMAT_KEY).map_err(disk_error)?.ok_or_else(|| missing(FORMAT_KEY))?;

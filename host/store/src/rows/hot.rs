@@ -1,10 +1,8 @@
 //! The values of a member that can change in every round. One row has 256 members, so a settlement of ten thousand
 //! members rewrites only a few dozen rows.
 
-use kernel::base::id::MemberNumber;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
 use kernel::members::Hot;
+use kernel::{FeatureLevel, MemberNumber, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -46,12 +44,10 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::RoundId;
-    use kernel::base::standing::Standing;
-    use kernel::base::units::Points;
     use kernel::members::reliability::Tally;
     use kernel::members::{PendingBan, QueueState};
     use kernel::round::Presence;
+    use kernel::{Points, RoundId, Standing};
 
     use super::*;
     use crate::rows::check;

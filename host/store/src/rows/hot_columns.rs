@@ -4,13 +4,11 @@
 //! before it, as a zigzag LEB128 number. A difference of 0 is followed by the number of further zeros. The two fields
 //! that are nearly always absent follow as CBOR.
 
-use kernel::base::id::{Digest, MemberNumber, RoundId};
 use kernel::base::limits::BLOCK_MEMBERS;
-use kernel::base::standing::Standing;
-use kernel::base::units::Points;
 use kernel::members::reliability::Tally;
 use kernel::members::{Hot, PendingBan, QueueState};
 use kernel::round::Presence;
+use kernel::{Digest, MemberNumber, Points, RoundId, Standing};
 
 /// The first byte. A block of an earlier level is a CBOR list, which never begins with it.
 pub(super) const MARKER: u8 = 1;

@@ -3,9 +3,7 @@
 //!
 //! The rows are encoded as in their own tables, so a keyframe is only a list of (table, key, value).
 
-use kernel::base::id::LogIndex;
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::state::State;
+use kernel::{LogIndex, RowWrite, State};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
@@ -86,7 +84,7 @@ pub(crate) fn unpack(key: u64, row: &[u8]) -> Result<State, StoreError> {
     }
     for (position, key, value) in &rows.bytes_rows {
         if usize::from(*position) == COMPONENTS_POSITION {
-            components.push(kernel::base::id::Digest(key32(TABLE, key)?));
+            components.push(kernel::Digest(key32(TABLE, key)?));
             continue;
         }
         let table = *BYTES_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;

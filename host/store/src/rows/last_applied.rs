@@ -2,8 +2,7 @@
 //! stored, and sent between replicas. They are not those of the Raft library, so that an update of the library cannot
 //! change their encoding.
 
-use kernel::base::id::NodeId;
-use kernel::machine::state::Meta;
+use kernel::{Meta, NodeId};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -111,17 +110,11 @@ impl LastApplied {
     }
 
     /// Encodes the value.
-    ///
-    /// # Errors
-    /// Never, in practice: every value has an encoding.
     pub fn to_bytes(&self) -> Result<Vec<u8>, StoreError> {
         encode(TABLE, self)
     }
 
     /// Decodes a value, which must use all the bytes.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`]: the bytes do not contain a valid value.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StoreError> {
         decode(TABLE, "(bytes)", bytes)
     }
@@ -144,7 +137,7 @@ pub(crate) fn read(table: &impl ReadableTable<u64, &'static [u8]>) -> Result<Opt
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Seat;
+    use kernel::Seat;
 
     use super::*;
     use crate::rows::check;

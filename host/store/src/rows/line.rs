@@ -3,9 +3,8 @@
 
 use std::ops::RangeInclusive;
 
-use kernel::base::id::{LogIndex, NodeId};
-use kernel::machine::outcome::LedgerLine;
 use kernel::points::ledger::Account;
+use kernel::{LedgerLine, LogIndex, NodeId};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::append::append;
@@ -90,7 +89,6 @@ pub(crate) fn space_at(transaction: &WriteTransaction, indexes: &RangeInclusive<
     Ok(sum)
 }
 
-/// The oldest line.
 pub(crate) fn oldest(transaction: &WriteTransaction) -> Result<Option<LedgerLine>, StoreError> {
     let lines = transaction.open_table(LINES).map_err(disk_error)?;
     let first = lines.first().map_err(disk_error)?;
@@ -120,9 +118,7 @@ pub(crate) fn drop_up_to(transaction: &WriteTransaction, index: LogIndex) -> Res
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::RoundId;
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::LineKind;
+    use kernel::{LineKind, Points, RoundId};
 
     use super::*;
     use crate::rows::check;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::command::Command;
+use kernel::Command;
 use minicbor::{Decode, Encode};
 
 use crate::error::StoreError;
@@ -27,7 +27,6 @@ pub enum Payload {
 
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct LogEntry {
-    /// Its position.
     #[n(0)]
     pub place: LogPosition,
     /// Its content.
@@ -37,17 +36,11 @@ pub struct LogEntry {
 
 impl LogEntry {
     /// Encodes the entry.
-    ///
-    /// # Errors
-    /// Never, in practice: every entry has an encoding.
     pub fn to_bytes(&self) -> Result<Vec<u8>, StoreError> {
         encode(TABLE, self)
     }
 
     /// Decodes an entry, which must use all the bytes.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`]: the bytes do not contain a valid entry.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StoreError> {
         decode(TABLE, "(bytes)", bytes)
     }

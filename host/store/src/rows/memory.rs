@@ -1,6 +1,6 @@
 //! The memory that a policy has stored for 256 members, without further encoding.
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 

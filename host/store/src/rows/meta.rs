@@ -1,9 +1,6 @@
 //! The single row with [`Meta`]: the cluster's small values and the last applied log index.
 
-use kernel::base::id::LogIndex;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::state::Meta;
+use kernel::{FeatureLevel, LogIndex, Meta, RowWrite};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -58,15 +55,11 @@ pub(crate) fn read_applied(reader: &ReadTransaction) -> Result<LogIndex, StoreEr
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{ClusterId, Genesis, MemberNumber, RoundId, Seat, Term};
-    use kernel::base::units::Points;
-    use kernel::machine::command::Super;
-    use kernel::machine::features::FeatureLevel;
-    use kernel::machine::settings::Settings;
     use kernel::points::compensate::CompensationKeys;
     use kernel::policies::decide::Tariff;
     use kernel::records::order::Counters;
     use kernel::round::SeatRow;
+    use kernel::{ClusterId, FeatureLevel, Genesis, MemberNumber, Points, RoundId, Seat, Settings, Super, Term};
 
     use super::*;
     use crate::rows::check;

@@ -45,8 +45,8 @@ mod settlement;
 pub(crate) mod subtotal;
 pub(crate) mod sums;
 
+use kernel::RowWrite;
 pub(crate) use kernel::base::format::hex;
-use kernel::machine::outcome::RowWrite;
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, TableHandle as _};
 
@@ -127,7 +127,7 @@ pub(crate) fn each_bytes_row(
 
 #[cfg(test)]
 pub(crate) mod check {
-    use kernel::base::id::Digest;
+    use kernel::Digest;
 
     use crate::error::StoreError;
     use crate::tests::draw::Draw;

@@ -1,8 +1,7 @@
 //! A change of standing. It is stored for longer than the columns of its round, because the reason for a ban must stay
 //! readable.
 
-use kernel::base::id::{LogIndex, NodeId, RoundId};
-use kernel::machine::outcome::Move;
+use kernel::{LogIndex, Move, NodeId, RoundId};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -87,9 +86,7 @@ fn parse(key: &[u8]) -> Result<MoveKey, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::standing::Standing;
-    use kernel::machine::command::AuthMethod;
-    use kernel::machine::outcome::MoveCause;
+    use kernel::{AuthMethod, MoveCause, Standing};
 
     use super::*;
     use crate::rows::check;

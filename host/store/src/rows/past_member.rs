@@ -4,7 +4,7 @@
 //! One table has three rows per member. The first byte of a row's key says by what it is sorted. The rows of
 //! [replaced keys](super::replaced_key) follow them.
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId};
+use kernel::{LogIndex, MemberNumber, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
@@ -74,17 +74,11 @@ pub(crate) fn numbers(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<Mem
 
 impl Store {
     /// The numbers that a key, or one that it has replaced, had before it was removed.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_numbers(&self, node: &NodeId) -> Result<Vec<MemberNumber>, StoreError> {
         numbers(&self.reader()?, node)
     }
 
     /// The keys of removed members; `None` for a number that is not stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_members(&self, numbers: &[MemberNumber]) -> Result<Vec<Option<NodeId>>, StoreError> {
         let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
         let node = |number: &MemberNumber| {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::policies::PolicyRow;
+use kernel::{Digest, LogIndex};
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 
 use crate::Store;
@@ -64,9 +64,6 @@ pub(crate) fn drop_components_up_to(transaction: &WriteTransaction, index: LogIn
 
 impl Store {
     /// A policy of the state, or one that the state has dropped. Those dropped below feature level 3 are not stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_policy(&self, digest: Digest) -> Result<Option<PolicyRow>, StoreError> {
         let (reader, key) = (self.reader()?, digest.0.as_slice());
         if let Some(row) = reader.open_table(POLICIES).map_err(disk_error)?.get(key).map_err(disk_error)? {
@@ -78,9 +75,6 @@ impl Store {
 
     /// A component of the state, or one that stored rounds have used. Those dropped below feature level 3 are not
     /// stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn past_component(&self, digest: Digest) -> Result<Option<Arc<[u8]>>, StoreError> {
         let (reader, key) = (self.reader()?, digest.0.as_slice());
         let checked = |bytes: &[u8]| {

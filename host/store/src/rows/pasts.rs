@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::members::reliability::PastBlock;
 use redb::{ReadTransaction, WriteTransaction};
 

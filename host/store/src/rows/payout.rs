@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::points::payout::{Payout, PayoutRow};
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -50,17 +50,11 @@ pub(crate) fn write_rows(
 
 impl Store {
     /// All rows of a payout; none if it is not stored.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn all_payout_rows(&self, payout: u32) -> Result<Vec<PayoutRow>, StoreError> {
         self.payout_rows(payout, 0..usize::MAX)
     }
 
     /// The rows of a payout at some positions, which count from 0.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn payout_rows(&self, payout: u32, positions: Range<usize>) -> Result<Vec<PayoutRow>, StoreError> {
         let mut rows = Vec::new();
         if positions.is_empty() {
@@ -79,10 +73,9 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, RoundId};
-    use kernel::base::units::Points;
     use kernel::points::address::PayoutAddress;
     use kernel::points::payout::Share;
+    use kernel::{LogIndex, Points, RoundId};
 
     use super::*;
     use crate::Disk;

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use kernel::machine::features::FeatureLevel;
+use kernel::FeatureLevel;
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::append::append;

@@ -1,8 +1,7 @@
 //! A policy that is staged or in use.
 
-use kernel::base::id::Digest;
-use kernel::machine::outcome::RowWrite;
 use kernel::policies::PolicyRow;
+use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -30,8 +29,8 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, row: Option<&P
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{RoundId, Seat};
     use kernel::policies::decide::{Description, Slot};
+    use kernel::{RoundId, Seat};
 
     use super::*;
     use crate::rows::check;

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::NodeId;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
+use kernel::{FeatureLevel, NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -56,11 +54,8 @@ pub(crate) fn write_all(
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{MemberNumber, ProtocolVersion, RoundId};
-    use kernel::base::units::Points;
-    use kernel::machine::command::{Amount, Ip};
-    use kernel::machine::outcome::{Claimed, Rejection};
     use kernel::members::{ClaimAnswer, LastClaim, Profile};
+    use kernel::{Amount, Claimed, Ip, MemberNumber, Points, ProtocolVersion, Rejection, RoundId};
     use redb::ReadableTableMetadata as _;
 
     use super::*;

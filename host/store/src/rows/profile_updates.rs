@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::members::Profile;
 use minicbor::bytes::ByteVec;
 use redb::{ReadableTable, ReadableTableMetadata as _, WriteTransaction};

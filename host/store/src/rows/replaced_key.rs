@@ -4,9 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::machine::outcome::RowWrite;
 use kernel::members::admission::KeyStatus;
+use kernel::{LogIndex, MemberNumber, NodeId, RoundId, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
@@ -122,9 +121,6 @@ pub(crate) fn leading_to(reader: &ReadTransaction, node: &NodeId) -> Result<Vec<
 impl Store {
     /// The keys that members had when the log entry `index` began, for those whose key was replaced by it or later. A
     /// settlement is sorted by these keys.
-    ///
-    /// # Errors
-    /// [`StoreError::Damaged`] or [`StoreError::MustReopen`].
     pub fn former_keys_at(&self, index: LogIndex) -> Result<BTreeMap<MemberNumber, NodeId>, StoreError> {
         let table = self.reader()?.open_table(PAST_MEMBERS).map_err(disk_error)?;
         let (first, mut keys) = (key_by_index(index, MemberNumber(0)), BTreeMap::new());

@@ -1,9 +1,7 @@
 //! The time between a backup and its restore. Whatever the cluster did in that time is lost, so sums that overlap it may
 //! be smaller than they once were. These rows are stored permanently.
 
-use kernel::base::id::LogIndex;
-use kernel::machine::command::Command;
-use kernel::machine::state::Meta;
+use kernel::{Command, LogIndex, Meta};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, WriteTransaction};
 

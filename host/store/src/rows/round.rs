@@ -1,10 +1,8 @@
 //! A settled round, in two rows. The first has the values of the round itself, for lists. The second has the columns,
 //! with one entry per member, deflated. It is read only for a single round or for the lines of an account.
 
-use kernel::base::id::{LogIndex, MemberNumber, RoundId};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RoundRecord;
 use kernel::settlement::exceptions::Exception;
+use kernel::{FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
@@ -168,11 +166,9 @@ fn oldest_up_to(
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::Term;
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::SlotRecord;
     use kernel::policies::decide::{Fault, FaultKind, Slot};
     use kernel::round::GuardResult;
+    use kernel::{Points, SlotRecord, Term};
 
     use super::*;
     use crate::rows::check;

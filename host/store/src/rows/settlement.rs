@@ -10,8 +10,8 @@ mod tests;
 use kernel::base::cbor::Codec as _;
 use kernel::base::limits::SEATS;
 use kernel::checks::report::CheckColumns;
-use kernel::machine::command::{Answer, Settle};
 use kernel::round::{Bits, Indexed, PartialReport};
+use kernel::{Answer, Settle};
 use minicbor::{Decode, Encode};
 
 use crate::error::StoreError;

@@ -1,6 +1,6 @@
 //! A slot: its active policy, its scheduled one, and its faults.
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::policies::SlotRow;
 use kernel::policies::decide::Slot;
 use redb::{ReadTransaction, WriteTransaction};
@@ -42,8 +42,8 @@ pub(crate) fn write(transaction: &WriteTransaction, slot: Slot, row: &SlotRow) -
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, RoundId};
     use kernel::policies::{ScheduledActivation, ShadowRun};
+    use kernel::{LogIndex, RoundId};
 
     use super::*;
     use crate::rows::check;

@@ -7,9 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{RoundRecord, RowWrite};
+use kernel::{FeatureLevel, LogIndex, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 

@@ -3,9 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::{LogIndex, MemberNumber};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RoundRecord;
+use kernel::{FeatureLevel, LogIndex, MemberNumber, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 

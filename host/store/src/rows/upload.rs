@@ -1,7 +1,6 @@
 //! An incomplete component. The row has its final size in four bytes, then the bytes received so far.
 
-use kernel::base::id::Digest;
-use kernel::machine::outcome::RowWrite;
+use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};

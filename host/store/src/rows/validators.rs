@@ -1,6 +1,6 @@
 //! The set of validators, in a single row.
 
-use kernel::machine::outcome::RowWrite;
+use kernel::RowWrite;
 use kernel::records::validators::Validators;
 use redb::{ReadTransaction, WriteTransaction};
 

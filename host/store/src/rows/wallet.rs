@@ -1,8 +1,7 @@
 //! The balance of a key, and its last transfer.
 
-use kernel::base::id::NodeId;
-use kernel::machine::outcome::RowWrite;
 use kernel::points::ledger::Wallet;
+use kernel::{NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -30,9 +29,8 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &NodeId, row: Option<&W
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::Transferred;
     use kernel::points::ledger::LastTransfer;
+    use kernel::{Points, Transferred};
 
     use super::*;
     use crate::rows::check;

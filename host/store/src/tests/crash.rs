@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::state::State;
+use kernel::State;
 
 use super::draw::Draw;
 use super::player::{Player, Step};

@@ -1,9 +1,9 @@
 //! Generates random values from a seed.
 
-use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::base::random::Random;
 use kernel::records::order::{BatchContents, SubmittedRecord};
 use kernel::records::record::{Forward, Record};
+use kernel::{Digest, NodeId, Signature};
 
 /// A random number generator that also generates other values.
 #[derive(Clone, Debug)]
@@ -73,7 +73,6 @@ impl Draw {
         Record::new(self.node(), payload, self.maybe(Self::signature))
     }
 
-    /// The contents of a batch.
     pub(crate) fn contents(&mut self) -> BatchContents {
         let submitted = |draw: &mut Self| SubmittedRecord {
             record: draw.record(),

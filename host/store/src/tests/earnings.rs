@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{Genesis, NodeId, RoundId};
-use kernel::base::units::Points;
-use kernel::machine::command::{Amount, Command, Compensation, Operation, RaiseLevel, Restore, Super};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{LineKind, RowWrite};
 use kernel::points::ledger::Account;
 use kernel::time::{AdjustTime, ClockOffsets};
+use kernel::{
+    Amount, Command, Compensation, FeatureLevel, Genesis, LineKind, NodeId, Operation, Points, RaiseLevel, Restore,
+    RoundId, RowWrite, Super,
+};
 
 use super::draw::Draw;
 use super::player::{Player, Step};

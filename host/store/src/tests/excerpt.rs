@@ -1,6 +1,6 @@
 //! An excerpt leads to the present state, also after the oldest history was deleted.
 
-use kernel::base::id::{LogIndex, RoundId};
+use kernel::{LogIndex, RoundId};
 
 use super::player::Player;
 use super::{PLENTY, commit};

@@ -5,9 +5,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use kernel::base::id::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use kernel::points::statement::Statement;
 use kernel::replay::audit::Checkpoint;
+use kernel::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, TableHandle as _};
 
 use super::draw::Draw;

@@ -1,7 +1,7 @@
 //! Damaged commands and keyframes, as a validator or an audit may get them from a super. The single rows are fuzzed by
 //! [`crate::rows::check::round_trip`].
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 
 use super::payouts::{close, set_address};
 use super::player::Player;

@@ -1,9 +1,6 @@
 //! History stays within its limit, has no gaps, and its oldest rows are deleted first.
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::{Command, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
+use kernel::{Command, FeatureLevel, LogIndex, RaiseLevel, RoundId, RowWrite};
 
 use super::player::{Player, Step};
 use super::{PLENTY, commit};

@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{ClusterId, Genesis, LogIndex, NodeId};
-use kernel::machine::command::{Command, Entry, RaiseLevel, Restore, Super};
-use kernel::machine::features::FeatureLevel;
+use kernel::{ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, RaiseLevel, Restore, Super};
 use redb::ReadableDatabase as _;
 
 use super::draw::Draw;

@@ -22,8 +22,7 @@ mod state;
 mod statements;
 mod usage;
 
-use kernel::machine::command::Entry;
-use kernel::machine::outcome::RowWrite;
+use kernel::{Entry, RowWrite};
 use player::Step;
 
 use crate::{Store, StoreError};

@@ -1,6 +1,6 @@
 //! Opens files that are new, in use, of another program, or of a newer format.
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 
 use super::player::Player;
 use super::{PLENTY, commit};

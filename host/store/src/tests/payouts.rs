@@ -4,9 +4,8 @@ use std::io::{Seek as _, Write as _};
 use std::sync::Arc;
 
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::machine::command::{Command, Operation};
-use kernel::machine::outcome::LineKind;
 use kernel::points::payout::rows_digest;
+use kernel::{Command, LineKind, Operation};
 
 use super::PLENTY;
 use super::player::{Player, Step};

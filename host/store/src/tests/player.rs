@@ -4,16 +4,6 @@ use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use kernel::base::envelope::{ATTESTATION_TYPE, CLAIM_TYPE, TRANSFER_TYPE, pae};
-use kernel::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, Seat, Signature};
-use kernel::base::units::Points;
-use kernel::machine::command::{
-    Amount, Answer, BanColumns, Chunk, Claim, Command, Compensation, CreateCluster, Entry, Ip, Join, Leave, Operation,
-    Ready, RewardColumns, SettingChange, Settle, SlotDecision,
-};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::decide::{Description, Slot, Tariff};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::{Order, SubmittedRecord};
@@ -23,6 +13,11 @@ use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, 
 use kernel::round::{GuardResult, OpenRound, PartialReport, Presence, Report, SeatReport, SignedPartialReport};
 use kernel::signed::Proof;
 use kernel::testing::{self, PolicyUpload};
+use kernel::{
+    Amount, Answer, BanColumns, Chunk, Claim, ClusterId, Command, Compensation, CreateCluster, Digest, Entry,
+    FeatureLevel, Genesis, Ip, Join, Leave, LogIndex, NodeId, Operation, Points, Ready, RewardColumns, RowWrite, Seat,
+    SettingChange, Settings, Settle, Signature, SlotDecision, State,
+};
 
 use super::draw::Draw;
 

@@ -1,10 +1,10 @@
 //! Pages of history match a list of all rows that were written.
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId, RoundId};
-use kernel::base::standing::Standing;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{ChangeLogEntry, LedgerLine, LineKind, Move, RoundRecord, RowWrite};
 use kernel::points::ledger::Account;
+use kernel::{
+    ChangeLogEntry, Command, LedgerLine, LineKind, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord,
+    RowWrite, Standing,
+};
 
 use super::player::{Player, node};
 use super::{PLENTY, commit};

@@ -8,10 +8,10 @@ mod segments;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::base::id::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use kernel::records::certificate::{Attestation, Certificate, Verdict};
 use kernel::records::order::{BatchContents, SubmittedRecord};
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use redb::{ReadableDatabase as _, ReadableTable as _};
 
 use super::draw::Draw;
@@ -170,8 +170,7 @@ fn reopening_does_not_create_a_missing_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("records.redb");
     let records = open(&Disk::file(&path));
-    *records.failure.lock().unwrap() =
-        crate::records::WriteFailure { error: Some("no space left".into()), must_reopen: true };
+    *records.failure.lock() = crate::records::WriteFailure { error: Some("no space left".into()), must_reopen: true };
     std::fs::remove_file(&path).unwrap();
     let error = records.reopen().unwrap_err().to_string();
     assert!(error.contains("is its disk mounted"), "{error}");

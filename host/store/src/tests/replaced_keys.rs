@@ -4,11 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kernel::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, TRANSFER_TYPE};
-use kernel::base::id::{LogIndex, NodeId, RoundId};
-use kernel::base::units::Points;
-use kernel::machine::command::{Amount, Command, Compensation, Operation};
-use kernel::machine::outcome::{LineKind, RowWrite};
 use kernel::points::ledger::Account;
+use kernel::{Amount, Command, Compensation, LineKind, LogIndex, NodeId, Operation, Points, RoundId, RowWrite};
 
 use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_MOVES, read_all_pages};

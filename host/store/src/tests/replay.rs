@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::LogIndex;
-use kernel::machine::state::State;
+use kernel::{LogIndex, State};
 
 use super::player::Player;
 use super::{PLENTY, commit};

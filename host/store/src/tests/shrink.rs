@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 
 use super::draw::Draw;
 use super::player::Player;

@@ -1,6 +1,6 @@
 //! The loaded state is equal to the applied state.
 
-use kernel::machine::state::State;
+use kernel::State;
 use proptest::prelude::{ProptestConfig, any};
 use proptest::{prop_assert_eq, proptest};
 

@@ -1,9 +1,7 @@
 //! Accounts stay complete when their rounds are deleted, and when their members are removed.
 
-use kernel::base::id::{NodeId, RoundId};
-use kernel::machine::command::{Command, Leave, Operation};
-use kernel::machine::outcome::{LineKind, RowWrite};
 use kernel::points::ledger::Account;
+use kernel::{Command, Leave, LineKind, NodeId, Operation, RoundId, RowWrite};
 
 use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_LINES, read_all_pages};
@@ -130,7 +128,7 @@ fn a_removed_member_keeps_its_rewards() {
     let lift = player.operation(Operation::LiftNodes(vec![node]));
     steps.push(player.apply(lift));
     steps.push(player.settle());
-    let claim = player.claim_of(node, kernel::machine::command::Amount::All, node);
+    let claim = player.claim_of(node, kernel::Amount::All, node);
     steps.push(player.apply(claim));
     player.now_ms += DAY_MS;
     steps.extend((0..10).map(|_| player.settle()));

@@ -1,9 +1,7 @@
 //! The measured rate of history predicts how many rounds a limit holds.
 
-use kernel::base::id::RoundId;
 use kernel::history_reach::{HistoryDemand, Reach};
-use kernel::machine::command::{Command, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
+use kernel::{Command, FeatureLevel, RaiseLevel, RoundId};
 
 use super::commit;
 use super::player::{Player, Step};

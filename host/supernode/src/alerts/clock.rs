@@ -2,8 +2,7 @@
 
 use api::view::{Alert, AlertCode};
 use kernel::base::format::format_duration;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::Meta;
+use kernel::{FeatureLevel, Meta};
 
 /// What the supers know about the cluster's time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,7 +26,6 @@ pub enum Clocks {
 }
 
 impl TimeHealth {
-    #[must_use]
     pub fn of(meta: &Meta) -> Self {
         let clocks = match meta.majority_offset_ms() {
             Some(offset_ms) => Clocks::Behind(offset_ms.unsigned_abs()),
@@ -38,7 +36,6 @@ impl TimeHealth {
     }
 
     /// `off_ms` is the deviation of this machine's clock, and `voters` the size of the group.
-    #[must_use]
     pub fn alerts(&self, off_ms: Option<i64>, voters: usize) -> Vec<Alert> {
         let clock_off = off_ms.map(|off_ms| self.clock_off(off_ms, voters));
         // In a group, several clocks have confirmed the jump.
@@ -86,7 +83,7 @@ mod tests {
     fn the_hint_names_the_clock_that_is_wrong() {
         for (clocks, voters, start) in [
             (Clocks::Agree, 3, "this machine's clock is wrong"),
-            (Clocks::Behind(7_200_000), 3, "the cluster's time is wrong, 2 h 0 min ahead"),
+            (Clocks::Behind(7_200_000), 3, "the cluster's time is wrong, 2 h ahead"),
             (Clocks::Behind(7_200_000), 1, "if `date -u` shows the right time, the cluster's time is wrong"),
             (Clocks::Undecided, 2, "no majority"),
         ] {
@@ -97,7 +94,7 @@ mod tests {
 
     #[test]
     fn only_a_single_super_reports_a_jump_and_does_so_in_both_directions() {
-        for (jump_ms, text) in [(7_200_000, "forward by 2 h 0 min"), (-7_200_000, "back by 2 h 0 min")] {
+        for (jump_ms, text) in [(7_200_000, "forward by 2 h"), (-7_200_000, "back by 2 h")] {
             let health = TimeHealth { clocks: Clocks::Agree, jump_ms: Some(jump_ms) };
             assert!(health.alerts(None, 1)[0].summary.contains(text));
             assert!(health.alerts(None, 3).is_empty());

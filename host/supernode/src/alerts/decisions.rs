@@ -3,9 +3,8 @@
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
 use api::view::{Alert, AlertCode};
-use kernel::base::id::{Digest, NodeId};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, NodeId, State};
 
 use super::Health;
 use crate::checks::health::SUSPECT_HINT;
@@ -101,10 +100,8 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{LogIndex, Seat};
-    use kernel::machine::command::{Command, Unready};
-    use kernel::machine::settings::Settings;
     use kernel::testing::{self, PolicyUpload};
+    use kernel::{Command, LogIndex, Seat, Settings, Unready};
 
     use super::*;
 

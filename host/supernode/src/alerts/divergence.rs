@@ -11,7 +11,6 @@ pub(crate) const DISPUTE_HINT: &str = "start the supers that are down. If that d
 
 impl Health {
     /// The number of supers whose state is known to be wrong or in doubt.
-    #[must_use]
     pub fn diverged_supers(&self) -> i64 {
         self.diverged.max(self.excluded_supers())
     }

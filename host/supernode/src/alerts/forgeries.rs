@@ -3,9 +3,8 @@
 use api::text::format_utc;
 use api::view::{Alert, AlertCode};
 use kernel::base::format::pluralize;
-use kernel::base::id::NodeId;
-use kernel::machine::state::State;
 use kernel::signed::forgery::Forgery;
+use kernel::{NodeId, State};
 
 /// A super of the group, and its recent forgeries.
 #[derive(Clone, Debug)]

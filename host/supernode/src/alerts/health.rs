@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
 use raft::Member;
@@ -70,7 +70,6 @@ pub struct Health {
 
 impl Health {
     /// The number of voting supers, and how many of them answer; the second is `None` if this super does not know.
-    #[must_use]
     pub fn voters(&self) -> (usize, Option<usize>) {
         let voters = || self.members.iter().filter(|member| member.voter);
         let known: Option<Vec<bool>> = voters().map(|member| member.reachable).collect();
@@ -78,7 +77,6 @@ impl Health {
     }
 
     /// Describes the loss of the majority, if fewer supers answer than are needed.
-    #[must_use]
     pub fn lost_majority(&self) -> Option<String> {
         let (all, answer) = self.voters();
         // A super that waits to be added to a group knows no voters.

@@ -2,11 +2,12 @@
 //!
 //! Only [`HistoryWatch::measure`] reads the file, so a slow disk delays neither the status nor other alerts.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api::view::{Alert, HistoryReach};
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use kernel::history_reach::{HistoryDemand, HistoryUsage, Reach};
+use parking_lot::Mutex;
 use store::{Store, StoreError};
 
 /// The latest measurement of history. Clones share it.
@@ -32,9 +33,9 @@ impl HistoryWatch {
     /// Measures history again if a round was settled, or if its size has changed.
     pub fn measure(&self, settled: RoundId) -> Result<(), StoreError> {
         let now = Some((settled, self.store.history_bytes()?));
-        if self.lock().measured_at != now {
+        if self.latest.lock().measured_at != now {
             let usage = self.store.history_usage()?;
-            let mut latest = self.lock();
+            let mut latest = self.latest.lock();
             (latest.usage, latest.measured_at) = (Some(usage), now);
         }
         Ok(())
@@ -42,14 +43,10 @@ impl HistoryWatch {
 
     /// `None` before the first measurement.
     pub fn reach(&self, demand: &HistoryDemand) -> Option<Reach> {
-        let mut latest = self.lock();
+        let mut latest = self.latest.lock();
         let reach = Reach::of(&latest.usage?, demand, self.store.history_max_bytes(), latest.is_limit_too_low);
         latest.is_limit_too_low = reach.is_limit_too_low();
         Some(reach)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,10 +4,9 @@
 //! starts with the first check. Components run on its threads for blocking work.
 
 use std::io;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
-use kernel::base::id::{RoundId, Term};
 use kernel::checks::exchange::{self, Reply, Request, Seed};
 use kernel::checks::filter::Filter;
 use kernel::checks::report::PartialChecks;
@@ -15,7 +14,9 @@ use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::OpenRound;
+use kernel::{RoundId, Term};
 use net::cluster_time::system_time_ms;
+use parking_lot::Mutex;
 use probe::Prober;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -23,7 +24,7 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::driver::Driver;
-use super::{elapsed_us, lock};
+use super::elapsed_us;
 use crate::connected_followers::ConnectedFollowers;
 use crate::rounds::leader::{STACK_BYTES, log};
 
@@ -58,13 +59,11 @@ pub struct Job {
 
 impl Engine {
     /// `in_flight` counts the open exchanges.
-    #[must_use]
     pub fn new(in_flight: Gauge) -> Self {
         Self { runtime: Mutex::default(), prober: Prober::new(), in_flight }
     }
 
     /// Starts the checks of a round, and returns at once.
-    #[must_use]
     pub fn start(&self, job: Job) -> RunningChecks {
         let (streams, end_us) = (job.streams.clone(), job.walk.end_us());
         let (walk, driver) = Driver::new(job, self.prober.clone(), self.in_flight.clone());
@@ -82,7 +81,7 @@ impl Engine {
     }
 
     fn handle(&self) -> io::Result<Handle> {
-        let mut runtime = lock(&self.runtime);
+        let mut runtime = self.runtime.lock();
         if let Some(runtime) = &*runtime {
             return Ok(runtime.handle().clone());
         }
@@ -96,7 +95,7 @@ impl Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         // A plain drop would wait for running components, which is not allowed in a task.
-        if let Some(runtime) = lock(&self.runtime).take() {
+        if let Some(runtime) = self.runtime.lock().take() {
             runtime.shutdown_background();
         }
     }
@@ -112,7 +111,6 @@ pub struct RunningChecks {
 
 impl RunningChecks {
     /// Until when the partial report may wait for these checks, µs.
-    #[must_use]
     pub const fn deadline_us(&self) -> u64 {
         self.deadline_us
     }
@@ -125,13 +123,11 @@ impl RunningChecks {
     }
 
     /// Whether there is no reason to wait any longer.
-    #[must_use]
     pub fn is_over(&self) -> bool {
         self.walk.now_us() >= self.deadline_us || self.walk.is_over()
     }
 
     /// Ends the checks at once. Those without a result are void, whatever their task is doing.
-    #[must_use]
     pub fn finish(self) -> PartialChecks {
         let now_us = self.walk.now_us();
         // The task may still run for a moment. It finds a walk without members, which is over.
@@ -157,7 +153,7 @@ impl SharedWalk {
     }
 
     pub(super) fn with<T>(&self, change: impl FnOnce(&mut CheckWalk) -> T) -> T {
-        change(&mut lock(&self.walk))
+        change(&mut self.walk.lock())
     }
 
     pub(super) fn now_us(&self) -> u64 {

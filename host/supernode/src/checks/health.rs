@@ -5,12 +5,11 @@
 use std::collections::BTreeMap;
 
 use api::view::{Alert, AlertCode};
-use kernel::base::id::{RoundId, Seat};
 use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::{RoundId, Seat, State};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::{Label, Series};
@@ -185,7 +184,6 @@ fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
 
 impl CheckHealth {
     /// Whether checks are enforced, and more members failed than passed in the last round.
-    #[must_use]
     pub fn mostly_fails(&self) -> bool {
         self.mode == CheckMode::Enforce && self.members.is_some_and(|[passed, failed, _]| failed > passed)
     }

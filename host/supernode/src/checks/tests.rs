@@ -11,9 +11,8 @@ use kernel::checks::report::PartialChecks;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::Service;
 use kernel::checks::walk::CheckPlan;
-use kernel::machine::command::{Command, Join};
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
+use kernel::{Command, Join, Settings};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -131,7 +130,7 @@ async fn a_stuck_component_does_not_hold_up_the_report() {
     let (notify, released) = (Arc::clone(&entered), Mutex::new(released));
     let stuck = native(move |_| {
         notify.notify_one();
-        lock(&released).recv().is_ok()
+        released.lock().recv().is_ok()
     });
     let engine = Engine::default();
     let mut running = engine.start(Job { component: Some(stuck), ..job(&["ok"; 2]).await });

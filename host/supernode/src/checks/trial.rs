@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::checks::exchange::{Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Service};
 use kernel::policies::decide::Slot;
+use parking_lot::Mutex;
 use probe::{Exchange, Prober};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -19,7 +19,7 @@ use wire::convert::checks::{read_service, write_line};
 use wire::pb;
 
 use super::engine::{Component, with_own_addresses};
-use super::{Checker, check_line, lock};
+use super::{Checker, check_line};
 
 const WINDOW: Duration = Duration::from_secs(60);
 /// Most trials of one key in a window.
@@ -38,7 +38,6 @@ pub struct Trials {
 }
 
 impl Trials {
-    #[must_use]
     pub fn new(checker: Checker, name: String) -> Self {
         let limit = Mutex::new(RateLimit::new(Instant::now()));
         Self { checker, name, limit, running: Semaphore::new(CONCURRENT_TRIALS) }
@@ -58,7 +57,7 @@ impl Trials {
             return Err(Status::permission_denied("supers check only members; start the node, so that it joins"));
         }
         let _permit = self.running.try_acquire().map_err(|_| Status::resource_exhausted("the super is busy; retry"))?;
-        lock(&self.limit).admit(node, Instant::now())?;
+        self.limit.lock().admit(node, Instant::now())?;
         let (mode, planned) = group.read(|state| {
             let planned = state.active(Slot::Check).and_then(|(policy, row)| {
                 let component = self.checker.component(state, &policy);

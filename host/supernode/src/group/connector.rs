@@ -1,18 +1,19 @@
 //! Connections to other supers over TCP and TLS 1.3. Each side checks the other's pinned key.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
 use config::PeerAddress;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
 use net::dial::dial;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
 use net::tls::ClientTls;
+use parking_lot::RwLock;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
 use tokio::time::sleep;
@@ -40,7 +41,6 @@ impl fmt::Debug for SuperConnector {
 impl SuperConnector {
     /// Starts with this super's key and the supers of its config. [`SuperConnector::learn_keys`] adds the supers
     /// without a configured key.
-    #[must_use]
     pub fn new(key: NodeKey, supers: &[PeerAddress], network_faults: NetworkFaults) -> Self {
         let connector = Self { key: Some(key), network_faults, configured: Arc::default() };
         for address in supers {
@@ -54,7 +54,7 @@ impl SuperConnector {
     /// Adds an address at which a super is expected.
     pub(crate) fn add_address(&self, key: NodeId, at: &PeerAddress) {
         let address = PeerAddress { key: None, ..at.clone() }.to_string();
-        self.configured.write().unwrap_or_else(PoisonError::into_inner).entry(key).or_default().insert(address);
+        self.configured.write().entry(key).or_default().insert(address);
     }
 
     /// Creates a connector whose connections always fail, for a group of one super.
@@ -115,13 +115,13 @@ impl Connector for SuperConnector {
     }
 
     fn addresses(&self, key: &NodeId) -> Vec<String> {
-        let configured = self.configured.read().unwrap_or_else(PoisonError::into_inner);
+        let configured = self.configured.read();
         configured.get(key).into_iter().flatten().cloned().collect()
     }
 }
 
 impl Roster for SuperConnector {
     fn admits(&self, key: &NodeId) -> bool {
-        self.configured.read().unwrap_or_else(PoisonError::into_inner).contains_key(key)
+        self.configured.read().contains_key(key)
     }
 }

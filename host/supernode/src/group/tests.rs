@@ -1,10 +1,6 @@
 //! Tests a group of one super, with storage in memory.
 
-use kernel::base::id::{ClusterId, Genesis, LogIndex, Term};
-use kernel::machine::command::{Command, Entry, Join, StartTerm};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
-use kernel::testing;
+use kernel::{ClusterId, Command, Entry, Genesis, Join, LogIndex, Settings, StartTerm, State, Term, testing};
 use net::keys::NodeKey;
 
 use super::*;

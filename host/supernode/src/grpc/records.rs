@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::directory::{Directory, same_cluster};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::announce::AnnouncedNodes;
 use net::grpc::Peer;
 use net::keys::NodeKey;
@@ -47,7 +47,6 @@ pub struct RecordsService {
 }
 
 /// Creates the service. It stores the announcements of other nodes in `announced`.
-#[must_use]
 pub fn server(
     record_orderer: RecordOrderer,
     hub: Hub,

@@ -1,7 +1,7 @@
 //! The gRPC service for messages about rounds from other supers. It passes them to the round loop's mailbox. Only
 //! supers can call it, because the server does not route other nodes' requests to it.
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use raft::Caller;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status};
@@ -14,7 +14,6 @@ use crate::mailbox::RoundMessage;
 pub type RoundsServer = pb::super_server::SuperServer<RoundsService>;
 
 /// Creates the service, which passes all messages to `mailbox`.
-#[must_use]
 pub fn server(mailbox: mpsc::Sender<RoundMessage>) -> RoundsServer {
     RoundsServer::new(RoundsService { mailbox })
         .max_decoding_message_size(rounds::MESSAGE_BYTES)

@@ -15,7 +15,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::members::HelloRejection;
 use net::grpc::Peer;
 use tokio::sync::{mpsc, oneshot};
@@ -40,7 +40,6 @@ pub struct AttachService {
 
 impl AttachService {
     /// Creates the service, which passes all messages to `mailbox`.
-    #[must_use]
     pub fn new(mailbox: mpsc::Sender<FollowerEvent>) -> Self {
         Self { mailbox, streams: Arc::new(AtomicU64::new(1)) }
     }

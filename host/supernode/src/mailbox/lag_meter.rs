@@ -6,10 +6,11 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Measures the time from each wake-up of a future to the end of the poll that follows.
@@ -31,11 +32,11 @@ impl LagMeter {
     pub async fn measure<T>(self: &Arc<Self>, mut future: Pin<&mut impl Future<Output = T>>) -> T {
         let waker = Waker::from(Arc::clone(self));
         poll_fn(|cx| {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             (state.task, state.serving) = (Some(cx.waker().clone()), state.woken.take());
             drop(state);
             let result = future.as_mut().poll(&mut Context::from_waker(&waker));
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             if let Some(woken) = state.serving.take() {
                 state.longest = state.longest.max(woken.elapsed());
             }
@@ -45,25 +46,20 @@ impl LagMeter {
     }
 
     /// The longest lag since the last [`Self::reset`], including one that still lasts.
-    #[must_use]
     pub fn longest(&self) -> Duration {
-        let state = self.lock();
+        let state = self.0.lock();
         state.serving.or(state.woken).map_or(state.longest, |woken| state.longest.max(woken.elapsed()))
     }
 
     /// Forgets the lags that have ended.
     pub fn reset(&self) {
-        self.lock().longest = Duration::ZERO;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().longest = Duration::ZERO;
     }
 }
 
 impl Wake for LagMeter {
     fn wake(self: Arc<Self>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.woken.get_or_insert_with(Instant::now);
         let task = state.task.take();
         drop(state);

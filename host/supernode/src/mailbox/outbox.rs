@@ -4,11 +4,12 @@
 
 use std::ops::ControlFlow;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures_util::Stream;
 use net::frames::FrameSource;
+use parking_lot::{Mutex, MutexGuard};
 use wire::message::{RefusalMessage, ToFollower};
 use wire::{convert, frames, pb};
 
@@ -48,7 +49,6 @@ struct State {
 
 impl FollowerSender {
     /// Creates a sender with its outbox.
-    #[must_use]
     pub fn new() -> (Self, Outbox) {
         let outbox = Outbox::default();
         (Self { outbox: outbox.clone(), lag: Arc::default() }, outbox)
@@ -64,9 +64,6 @@ impl FollowerSender {
 
     /// Like [`Self::send`], but the message may wait for the next write. A direct connection writes at least as often
     /// as its keep-alives are due. A gRPC call has none, so there the message does not wait.
-    ///
-    /// # Errors
-    /// [`StreamClosed`].
     pub fn send_with_next(&self, message: ToFollower) -> Result<(), StreamClosed> {
         self.put(message, false)
     }
@@ -77,7 +74,6 @@ impl FollowerSender {
     }
 
     /// The lag of the stream's task.
-    #[must_use]
     pub const fn lag(&self) -> &Arc<LagMeter> {
         &self.lag
     }
@@ -127,13 +123,12 @@ impl Outbox {
     }
 
     /// Whether the outbox was closed because the follower does not read.
-    #[must_use]
     pub fn has_overflowed(&self) -> bool {
         self.lock().has_overflowed
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,8 @@ use std::sync::{Arc, Mutex};
 
 use api::notify::condition::Condition;
 use api::view::{NodeDetail, NodeObservation};
-use kernel::machine::command::{Command, Leave, Operation};
-use kernel::machine::settings::Settings;
 use kernel::members::owner::OwnerAction;
+use kernel::{Command, Leave, Operation, Settings};
 use rest::bus::Events;
 
 use super::*;
@@ -36,7 +35,7 @@ impl Watched {
     fn read(&mut self) -> Vec<Kind> {
         let (node, state) = (self.node, &self.cluster.state);
         let observation = NodeObservation { now_ms: state.meta.stamp_ms, ..NodeObservation::default() };
-        let warning = self.cluster.warnings(8).text(state, &node);
+        let warning = self.cluster.warnings(8).of(state, &node);
         let detail = NodeDetail::of(&node, &state.members[&node], &observation, warning, state);
         let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
         let changes = condition.changes_since(&self.condition, Subject { node, name: None, time_ms: 0 });
@@ -132,7 +131,7 @@ fn an_objection_its_answer_and_a_retirement_are_reported() {
 #[test]
 fn a_super_reports_an_early_warning_and_lost_events() {
     let (events, (mut reporter, sent)) = (Events::new(1), reporter());
-    events.publish_warning(1, kernel::base::id::RoundId(1), &Watched::new().node, None, "1 of 5 misses");
+    events.publish_warning(1, kernel::RoundId(1), &Watched::new().node, None, "1 of 5 misses");
     events.stored().iter().for_each(|event| reporter.report_event(event, Leader::This));
     reporter.has_lost_events = true;
     let start = Instant::now();

@@ -4,15 +4,12 @@
 //! Waiting causes no entry in the log. It is not stored: a restarted super reads its file again.
 
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
 
 use api::view::{Alert, AlertCode};
-use kernel::base::id::Digest;
-use kernel::machine::command::{AuthMethod, Operation};
-use kernel::machine::outcome::Rejection;
-use kernel::machine::state::State;
 use kernel::policies::approval::ApprovalError;
 use kernel::policies::decide::Slot;
+use kernel::{AuthMethod, Digest, Operation, Rejection, State};
+use parking_lot::MutexGuard;
 
 use super::{PolicyError, PolicyManager};
 
@@ -38,7 +35,6 @@ impl Unapproved {
     }
 
     /// What is missing, and how to approve.
-    #[must_use]
     pub fn alert(&self) -> Alert {
         let Self { slot, policy, signed, needed, missing } = self;
         let summary = format!(
@@ -69,7 +65,6 @@ pub(super) fn target(state: &State, slot: Slot) -> Option<Digest> {
 
 impl PolicyManager {
     /// The policies of this super's config file that lack approvals.
-    #[must_use]
     pub fn unapproved(&self) -> Vec<Unapproved> {
         let all = self.waiting().clone();
         self.inner.group.read(|state| {
@@ -78,7 +73,7 @@ impl PolicyManager {
     }
 
     pub(super) fn waiting(&self) -> MutexGuard<'_, BTreeMap<Slot, Waiting>> {
-        self.inner.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.waiting.lock()
     }
 
     pub(super) fn wait_for_approvals(&self, Unapproved { slot, policy, .. }: &Unapproved, component: String) {

@@ -8,10 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::base::id::Digest;
-use kernel::machine::command::{Command, Unready};
-use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::{ClusterEvent, Command, Digest, Unready};
 use net::retry::doubled;
 use policy::{Findings, PreparedPolicy, admit, prepare};
 use tokio::sync::broadcast::error::RecvError;
@@ -36,9 +34,6 @@ enum CompileError {
 impl PolicyManager {
     /// Compiles the policies of the state that are not compiled on this super. Removes compiled policies that the state
     /// no longer contains. `known` contains the state's policies at the last call; this function updates it.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the node stops.
     pub async fn compile_missing(&self, known: &mut BTreeSet<Digest>) -> Result<(), PolicyError> {
         let (now, seat) = (Instant::now(), self.seat());
         let needs_no_work = |preparation: &Preparation| match preparation {
@@ -146,9 +141,6 @@ impl PolicyManager {
     }
 
     /// Retries all failed compilations at once.
-    ///
-    /// # Errors
-    /// [`PolicyError`] when the node stops.
     pub async fn retry_failed(&self) -> Result<(), PolicyError> {
         self.update_prepared(|all| all.retain(|_, preparation| matches!(preparation, Preparation::Ready(_))));
         self.compile_missing(&mut BTreeSet::new()).await

@@ -5,15 +5,11 @@
 //! cluster. So a restored cluster, or a group that shrank to one super, preserves its policies and settings. See
 //! `protocol.md#policy-changes` and `protocol.md#settings`. With `run --watch-config`, edits also apply in a group.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use config::{Component, Config, PolicySource, builtin};
-use kernel::base::id::Digest;
-use kernel::machine::command::{AuthMethod, Command, Operation, RaiseLevel, SettingChange};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, SettingChange, State};
 
 use super::staging::digest_of;
 use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection};
@@ -39,14 +35,11 @@ pub struct ReloadResult {
 impl PolicyManager {
     /// Applies changed policies and settings of the config file if this is the only super of the group. Otherwise logs
     /// how the file differs from the cluster.
-    ///
-    /// # Errors
-    /// The same as for [`PolicyManager::swap`].
     pub async fn apply_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
         let content = self.read_file_content(config).await?;
         self.waiting().retain(|slot, _| config.policies.contains_key(slot));
-        let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).replace(content.clone());
+        let last = self.inner.last_file.lock().replace(content.clone());
         // A super that joins also sees a group of one for a moment: the founder, in the first entries of the log.
         let replica = self.inner.group.replica();
         if self.inner.group.members()?.iter().any(|member| Some(member.replica) != replica) {
@@ -89,12 +82,9 @@ impl PolicyManager {
 
     /// Applies the edits of the config file since this process last read it, in a group of any size. Other supers may
     /// apply the same edits at the same time.
-    ///
-    /// # Errors
-    /// The same as for [`PolicyManager::swap`]. The next call then applies these edits too.
     pub async fn apply_file_edits(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         let mut content = self.read_file_content(config).await?;
-        let last = self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let last = self.inner.last_file.lock().clone();
         let last = &last.unwrap_or_else(|| content.clone());
         self.waiting().retain(|slot, _| config.policies.contains_key(slot));
         self.inner.group.linearizable().await?;
@@ -117,7 +107,7 @@ impl PolicyManager {
                 result.slots.push((*slot, outcome));
             }
         }
-        *self.inner.last_file.lock().unwrap_or_else(PoisonError::into_inner) = Some(content);
+        *self.inner.last_file.lock() = Some(content);
         Ok(result)
     }
 

@@ -5,11 +5,9 @@ use std::time::{Duration, Instant};
 
 use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
-use kernel::base::id::{Digest, RoundId};
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
-use kernel::machine::command::{AuthMethod, Author, Chunk, Command, Operation, Stage};
-use kernel::machine::outcome::{Rejection, Removed, Reply};
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, Operation, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::{PolicyError, PolicyManager, Preparation, Unapproved, approvals, ignore_retryable, lines};
@@ -134,9 +132,6 @@ impl PolicyManager {
     /// Stages a component with a config as a candidate of a slot. This super admits and replicates it; then each super
     /// compiles and acknowledges it. `config` is canonical JSON. Returns the findings if the component fails admission.
     /// See `protocol.md#policy-changes`.
-    ///
-    /// # Errors
-    /// The same as for [`PolicyManager::swap`].
     pub async fn stage_candidate(
         &self,
         slot: Slot,
@@ -277,7 +272,6 @@ impl PolicyManager {
 }
 
 /// Describes what happens to members' memory and strikes when the policy changes.
-#[must_use]
 pub fn describe_memory_reset(memory_empty: u64, strikes_reset: u64) -> String {
     let memory = match memory_empty {
         0 => "memory is preserved".to_owned(),

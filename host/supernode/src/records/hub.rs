@@ -7,18 +7,16 @@
 //! to the next leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
-use kernel::base::id::{Digest, LogIndex, NodeId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{ClusterEvent, Rejection};
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
 use kernel::records::collector::{CollectorStep, Collectors};
 use kernel::records::order::Batch;
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected, Validators};
+use kernel::{ClusterEvent, Command, Digest, LogIndex, NodeId, Rejection, State};
+use parking_lot::Mutex;
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc, watch};
@@ -110,7 +108,6 @@ impl Drop for StreamHandle {
 
 impl Hub {
     /// Creates a hub without streams.
-    #[must_use]
     pub fn new(group: Group, node: NodeId) -> Self {
         let inner = Inner {
             group,
@@ -123,21 +120,19 @@ impl Hub {
         Self { inner: Arc::new(inner) }
     }
 
-    fn attached(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, ValidatorStream>> {
-        self.inner.attached.lock().unwrap_or_else(PoisonError::into_inner)
+    fn attached(&self) -> parking_lot::MutexGuard<'_, BTreeMap<NodeId, ValidatorStream>> {
+        self.inner.attached.lock()
     }
 
     /// The batches without a quorum after `records.stuck_turns` failed turns of the whole validator set; always empty
     /// on supers other than the leader.
-    #[must_use]
     pub fn stuck(&self) -> Vec<u64> {
         self.inner.stuck.borrow().clone()
     }
 
     /// Why batches are not sealed yet, by batch; always empty on supers other than the leader.
-    #[must_use]
     pub fn unsealed(&self) -> BTreeMap<u64, CollectorFailure> {
-        self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.unsealed.lock().clone()
     }
 
     fn store_collector_failure(&self, collector: NodeId, unsealed: UnsealedBatch) {
@@ -148,21 +143,17 @@ impl Hub {
         });
         if is_open {
             tracing::debug!(batch, attempt, %collector, reason, "no quorum for a batch");
-            let mut all = self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.inner.unsealed.lock();
             all.insert(batch, CollectorFailure { collector, reason });
         }
     }
 
     /// The validators with a stream to this super.
-    #[must_use]
     pub fn streams(&self) -> BTreeSet<NodeId> {
         self.attached().keys().copied().collect()
     }
 
     /// Accepts a validator's stream. Returns the welcome message, and the messages that follow it.
-    ///
-    /// # Errors
-    /// [`RecordRejection`] with the reason, if the validator is rejected.
     pub async fn attach(
         &self,
         node: NodeId,
@@ -277,9 +268,6 @@ impl Hub {
     }
 
     /// Sends batches and assigns collectors until `stop`.
-    ///
-    /// # Errors
-    /// If the group has ended.
     pub async fn run(self, events: Events, metrics: Arc<SuperMetrics>, stop: CancellationToken) -> anyhow::Result<()> {
         let (group, node) = (self.inner.group.clone(), self.inner.node);
         let (mut cluster_events, mut leadership) = (group.events(), group.leadership());
@@ -292,7 +280,7 @@ impl Hub {
             if !leads {
                 collectors = Collectors::default();
                 self.inner.stuck.send_if_modified(|stuck| !std::mem::take(stuck).is_empty());
-                self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner).clear();
+                self.inner.unsealed.lock().clear();
             }
             let delay = self.update_streams(leads, &mut collectors, started, &events, &metrics);
             tokio::select! {
@@ -328,7 +316,7 @@ impl Hub {
                 attached.remove(&node);
             }
             let steps = if leads { collectors.tick(now_us, state, &keys) } else { Vec::new() };
-            let mut unsealed = self.inner.unsealed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut unsealed = self.inner.unsealed.lock();
             unsealed.retain(|batch, _| state.record_index.pending.contains(batch));
             metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
             (steps, state.meta.settings.turn_ms)

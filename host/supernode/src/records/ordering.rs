@@ -10,11 +10,9 @@ use std::time::Duration;
 
 use api::header;
 use api::problem::Problem;
-use kernel::base::id::NodeId;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::Reply;
 use kernel::records::order::{Order, OrderResult, SubmittedRecord};
 use kernel::records::record::Forward;
+use kernel::{Command, NodeId, Reply};
 use net::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::limits::VOID_LAG_DIVISOR;
 use kernel::members::HelloRejection;
 use kernel::members::reception::{WAITING_HELLOS, hello_wait_us};

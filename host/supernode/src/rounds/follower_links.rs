@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use kernel::base::id::{NodeId, ProtocolVersion};
+use kernel::{NodeId, ProtocolVersion};
 use wire::message::{FollowerStatus, Ping, ToFollower};
 
 use crate::connected_followers::{ConnectedFollowers, ConnectionInfo};
@@ -61,19 +61,16 @@ pub struct FollowerLinks {
 
 impl FollowerLinks {
     /// Starts without followers. `streams` is updated with each change.
-    #[must_use]
     pub fn new(streams: ConnectedFollowers) -> Self {
         Self { streams, ..Self::default() }
     }
 
     /// The number of attached followers.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.links.len()
     }
 
     /// Whether another key uses the address and port.
-    #[must_use]
     pub fn is_port_taken(&self, node: &NodeId, ip: IpAddr, port: u16) -> bool {
         self.ports.get(&(ip, port)).is_some_and(|holder| holder != node)
     }
@@ -84,7 +81,6 @@ impl FollowerLinks {
     }
 
     /// The number of joins in progress.
-    #[must_use]
     pub fn joins_in_progress(&self) -> usize {
         self.joining.len()
     }
@@ -132,25 +128,21 @@ impl FollowerLinks {
     }
 
     /// Whether this is the node's newest stream.
-    #[must_use]
     pub fn is_current(&self, node: &NodeId, stream: StreamId) -> bool {
         self.version(node, stream).is_some()
     }
 
     /// The protocol version in the hello of a stream; `None` unless it is the node's newest stream.
-    #[must_use]
     pub fn version(&self, node: &NodeId, stream: StreamId) -> Option<ProtocolVersion> {
         self.links.get(node).filter(|link| link.stream == stream).map(|link| link.version)
     }
 
     /// The longest lag of a node's stream while its pings were open.
-    #[must_use]
     pub fn lag(&self, node: &NodeId) -> Option<Duration> {
         self.links.get(node).map(|link| link.out.lag().longest())
     }
 
     /// Whether the node has a stream.
-    #[must_use]
     pub fn is_attached(&self, node: &NodeId) -> bool {
         self.links.contains_key(node)
     }
@@ -212,7 +204,6 @@ impl FollowerLinks {
     }
 
     /// The version of the last welcome that a node received; `None` when it has no stream.
-    #[must_use]
     pub fn welcome_version(&self, node: &NodeId) -> Option<u64> {
         self.links.get(node).map(|link| link.welcome_version)
     }
@@ -223,7 +214,6 @@ impl FollowerLinks {
     }
 
     /// All attached keys, ascending.
-    #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         self.links.keys().copied().collect()
     }
@@ -236,14 +226,12 @@ impl FollowerLinks {
 
 #[cfg(test)]
 mod tests {
+    use kernel::members::warning::{Warning, WarningCause};
     use std::task::{Context, Waker};
 
     use futures_util::FutureExt as _;
-    use kernel::base::id::RoundId;
-    use kernel::base::standing::Standing;
-    use kernel::base::units::Points;
-    use kernel::machine::outcome::MemberStatus;
     use kernel::round::Presence;
+    use kernel::{MemberStatus, Points, RoundId, Standing};
 
     use super::*;
     use crate::mailbox::{LagMeter, Outbox};
@@ -296,7 +284,7 @@ mod tests {
             (good, up, None, false),
             (good, Presence::Down, None, false),
             (good, up, None, false),
-            (good, up, Some("soon outdated".into()), false),
+            (good, up, Some(Warning::new(WarningCause::Outdated, "soon outdated".into())), false),
         ] {
             // A meter shows whether the stream's task was woken.
             let meter = std::sync::Arc::new(LagMeter::default());

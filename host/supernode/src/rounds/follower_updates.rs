@@ -4,12 +4,11 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{NodeId, RoundId};
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
-use kernel::machine::state::State;
 use kernel::members::HelloRejection;
 use kernel::members::warning::{Warning, WarningCause};
+use kernel::{NodeId, RoundId, State};
 use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};
 

@@ -1,10 +1,9 @@
 //! Answers the hello of a follower with a welcome or a refusal. The kernel decides whether the follower may attach, and
 //! whether a join must be committed first.
 
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::reception::{Arrival, HelloAnswer, SuperLoad};
 use kernel::members::{Hello, HelloRejection};
+use kernel::{Command, Rejection, Reply};
 use net::cluster_time::system_time_ms;
 use wire::message::Role;
 

@@ -11,10 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use kernel::base::id::{Digest, NodeId, RoundId};
-use kernel::machine::command::{Command, RaiseLevel, Settle};
 use kernel::machine::divergence::Comparison;
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{
     Call, Description, Evaluation, Judgement, LimitSettings, LogLine, Policy, Reward, Slot,
@@ -24,6 +21,7 @@ use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;
 use kernel::round::opening::needed_policies;
 use kernel::time::clock::Stamp;
+use kernel::{Command, Digest, NodeId, RaiseLevel, Rejection, Reply, RoundId, Settle};
 use policy::PreparedPolicy;
 use rest::bus::Events;
 use tokio::sync::oneshot;

@@ -16,17 +16,14 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
-use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::checks::service::Service;
-use kernel::machine::command::Command;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
 use kernel::members::HelloRejection;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, PingOut, Timing};
+use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Reply, RoundId, Term};
 use net::keys::NodeKey;
 use net::listen::Gate;
 use net::tasks::Tasks;
@@ -205,7 +202,6 @@ pub(super) enum TaskResult {
 
 impl Supernode {
     /// Starts with no followers and no open round.
-    #[must_use]
     pub fn new(parts: SupernodeParts) -> Self {
         let (results_tx, results) = mpsc::channel(RESULT_CAPACITY);
         let mut queues = Queues::default();

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::round::{OpenRound, SignedPartialReport};
+use parking_lot::Mutex;
 use raft::{Connector, Lane};
 use store::Replica;
 use tokio::time::{sleep, timeout};
@@ -41,13 +42,11 @@ impl fmt::Debug for Peers {
 
 impl Peers {
     /// Opens no connection yet. The first message to a super connects to it.
-    #[must_use]
     pub fn new(group: Group, connector: Arc<dyn Connector>) -> Self {
         Self { group, connector, channels: Arc::default() }
     }
 
     /// The keys of all voters except `own_key`.
-    #[must_use]
     pub fn others(&self, own_key: NodeId) -> Vec<NodeId> {
         let members = self.group.members().unwrap_or_default();
         let mut keys: Vec<_> =
@@ -114,7 +113,7 @@ impl Peers {
         // If a key has two replicas, the newer one is running.
         let member = members.into_iter().rfind(|member| member.key == to);
         let member = member.ok_or_else(|| Status::not_found("the receiver is not a super of this group"))?;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         let channel = match channels.get(&to) {
             Some((address, channel)) if *address == member.address => channel.clone(),
             Some(_) | None => {

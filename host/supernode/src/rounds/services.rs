@@ -1,9 +1,8 @@
 //! Commits the services of followers that connected before the cluster had the feature level for them.
 
-use kernel::base::id::NodeId;
 use kernel::checks::service::Service;
-use kernel::machine::command::{Command, Join};
 use kernel::policies::decide::Slot;
+use kernel::{Command, Join, NodeId};
 
 use super::main_loop::{Supernode, TaskResult};
 

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{NodeId, RoundId, Term};
 use kernel::round::OpenRound;
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
+use kernel::{NodeId, RoundId, Term};
 
 use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use config::{Config, PeerAddress};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::addresses::is_own_address;
 use net::dial::host_port;
 use net::files;

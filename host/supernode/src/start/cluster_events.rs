@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use api::text::capture_hint;
 use api::view::cause_names;
-use kernel::base::id::Digest;
-use kernel::machine::outcome::ClusterEvent;
 use kernel::policies::decide::Slot;
 use kernel::round::cause;
+use kernel::{ClusterEvent, Digest};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use config::Config;
-use kernel::machine::state::State;
+use kernel::State;
 use kernel::policies::decide::Slot;
 use net::tasks::Tasks;
 use rest::Context;

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use config::{PeerAddress, parse_address};
-use kernel::base::id::NodeId;
-use kernel::machine::command::Super;
-use kernel::machine::state::State;
 use kernel::supers::permits::TrustedRole;
+use kernel::{NodeId, State, Super};
 use net::dial::Dialer;
 use net::grpc::NodeServices;
 use net::joining::applicant::{Application, Candidacy};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::{Config, ConfigError, Storage};
-use kernel::base::id::{ClusterId, Genesis, NodeId};
-use kernel::machine::command::{CreateCluster, Super};
+use kernel::{ClusterId, CreateCluster, Genesis, NodeId, Super};
 use net::disk_space;
 use server::Base;
 use store::{StatementLimits, Store, StoreError};

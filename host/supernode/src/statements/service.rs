@@ -4,9 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::base::id::{LogIndex, NodeId, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
+use kernel::{Command, LogIndex, NodeId, RoundId, State};
 use net::grpc::Peer;
 use store::{Store, StoreError};
 use tokio::sync::{Mutex, Semaphore};
@@ -42,7 +40,6 @@ pub struct StatementsService {
 }
 
 /// Creates the service.
-#[must_use]
 pub fn server(group: Group, store: Arc<Store>, reports: AuditReports, stop: CancellationToken) -> StatementsServer {
     let (reads, sealing) = (Arc::new(Semaphore::new(1)), Mutex::default());
     StatementsServer::new(StatementsService { group, store, reports, stop, reads, sealing })

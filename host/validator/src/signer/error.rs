@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::header::BadRecord;
 use config::AddressError;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use net::call::CallError;
 use policy::Findings;
 use store::StoreError;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kernel::base::envelope::ATTESTATION_TYPE;
-use kernel::base::id::{Digest, NodeId, Signature};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
 use kernel::records::validators::least_quorum;
+use kernel::{Digest, NodeId, Signature};
 use net::call::CallError;
 use tokio::time::timeout;
 use wire::records::AttestRequest;
@@ -71,9 +71,6 @@ impl Signer {
 
     /// Answers another validator's request for a signature. This validator signs only if its own signature table has
     /// the same root for the batch.
-    ///
-    /// # Errors
-    /// [`AttestError`].
     pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, AttestError> {
         let answer = self.answer_request(from, request).await;
         let metrics = &self.inner.metrics;
@@ -126,9 +123,6 @@ impl Signer {
     }
 
     /// Gathers the signatures of a batch and returns its seal.
-    ///
-    /// # Errors
-    /// [`GatherError`].
     pub async fn gather(&self, number: u64, attempt: u32) -> Result<Seal, GatherError> {
         let (quorum, timeout_per_validator, set) = {
             let state = self.lock();

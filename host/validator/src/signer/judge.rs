@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::header;
-use kernel::base::id::{ClusterId, Digest};
 use kernel::policies::decide::{Fault, Policy as _};
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, judge, verdicts};
 use kernel::records::tree;
+use kernel::{ClusterId, Digest};
 use store::SignPermission;
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;

@@ -12,9 +12,6 @@ use crate::text::Alphabet::{Plain, Printable};
 const TEXT_BYTES: usize = 256;
 
 /// Reads a service. Only its size is checked here; [`Service::check`] names the remedy for other mistakes.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
     Ok(Service {
         port: read_port(service.port)?,
@@ -27,15 +24,11 @@ pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
     })
 }
 
-#[must_use]
 pub fn write_service(service: Service) -> pb::Service {
     pb::Service { port: service.port.into(), path: service.path, name: service.name }
 }
 
 /// Reads the result of one super's check.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
     let outcome = match line.outcome() {
         pb::CheckOutcome::Unknown => CheckOutcome::Unknown,
@@ -51,7 +44,6 @@ pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
     })
 }
 
-#[must_use]
 pub fn write_line(line: CheckLine) -> pb::CheckLine {
     let outcome = match line.outcome {
         CheckOutcome::Unknown => pb::CheckOutcome::Unknown,

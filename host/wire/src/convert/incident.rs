@@ -1,15 +1,11 @@
 //! Converts a member's last incident.
 
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 
 use super::{check_super_text, read_standing, sanitize_text, write_standing};
 use crate::message::{Incident, Malformed};
 use crate::pb;
 
-/// Reads an incident.
-///
-/// # Errors
-/// [`Malformed`].
 pub fn read_incident(incident: pb::Incident) -> Result<Incident, Malformed> {
     let standing = read_standing(incident.standing()).ok_or(Malformed("an incident without a standing"))?;
     let pb::Incident { reason, round, time_ms, by_operator, began_ms, ended_ms, .. } = incident;
@@ -17,7 +13,6 @@ pub fn read_incident(incident: pb::Incident) -> Result<Incident, Malformed> {
     Ok(Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms })
 }
 
-#[must_use]
 pub fn write_incident(incident: Incident) -> pb::Incident {
     let Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms } = incident;
     let (standing, reason) = (write_standing(standing).into(), sanitize_text(&reason));

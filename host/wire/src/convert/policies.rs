@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::{Digest, LogIndex, RoundId};
 use kernel::policies::decide::Slot;
+use kernel::{Digest, LogIndex, RoundId};
 
 use crate::message::{
     Malformed, POLICY_NAME_BYTES, POLICY_VERSION_BYTES, Policies, PolicyName, ScheduledKind, ScheduledPolicy,

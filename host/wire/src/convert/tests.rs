@@ -1,9 +1,9 @@
 //! Messages round-trip, received values are within their limits or malformed, and the encoding does not change.
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::Service;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, LogIndex};
 use proptest::option;
 use proptest::prelude::*;
 use prost::Message as _;
@@ -153,7 +153,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
                 until: until.map(RoundId),
             },
             until_ms,
-            warning,
+            warning: warning.map(|text| Warning::new(WarningCause::Ban, text)),
             checks,
             maintenance: until.zip(until_ms).map(|(start_ms, end_ms)| Window { start_ms, end_ms }),
         },
@@ -489,7 +489,7 @@ fn the_encoding_is_stable() {
             ToFollower::Status(FollowerStatus {
                 status,
                 until_ms: Some(10),
-                warning: Some("w".into()),
+                warning: Some(Warning { text: "w".into(), causes: Vec::new() }),
                 checks: None,
                 maintenance: None,
             }),

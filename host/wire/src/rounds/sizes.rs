@@ -1,13 +1,13 @@
 //! Tests that the messages of the largest cluster fit their limits.
 
-use kernel::base::id::{Digest, LogIndex, NodeId, RoundId, Seat, Signature, Term};
 use kernel::base::limits::{MEMBERS, PONG_ADDRESS_CHARS, REPORT_ADDRESSES, SEATS, SUPER_FOLLOWERS};
 use kernel::checks::report::{CheckColumns, CheckReport, PartialChecks};
 use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
-use kernel::machine::command::{Answer, BanColumns, Command, RewardColumns, Settle, SlotDecision};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::settings::Settings;
 use kernel::round::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
+use kernel::{
+    Answer, BanColumns, Command, Digest, FeatureLevel, LogIndex, NodeId, RewardColumns, RoundId, Seat, Settings,
+    Settle, Signature, SlotDecision, Term,
+};
 
 use super::REPORT_BYTES;
 use crate::raft::COMMAND_BYTES;

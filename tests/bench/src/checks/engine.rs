@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use kernel::base::id::NodeId;
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::Service;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
 use kernel::machine::command::{self, Join};
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::OpenRound;
+use kernel::{NodeId, Settings};
 use rustix::time::{ClockId, clock_gettime};
 use store::{Disk, Store};
 use supernode::checks::{Engine, Job};

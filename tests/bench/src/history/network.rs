@@ -3,14 +3,10 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use kernel::base::id::{NodeId, RoundId, Seat};
 use kernel::base::random::Random;
-use kernel::machine::command::{Command, Super};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::DecisionInputs;
 use kernel::round::{Indexed, OpenRound, PartialReport, merge, rtt_code};
-use kernel::testing;
+use kernel::{Command, FeatureLevel, NodeId, RoundId, Seat, Settings, Super, testing};
 use net::keys::NodeKey;
 use store::Store;
 

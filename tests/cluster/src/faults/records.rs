@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -16,6 +16,7 @@ use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::random::Random;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -82,7 +83,7 @@ impl Run<'_> {
         while let Some(ended) = users.join_next().await {
             ended??;
         }
-        let accepted = accepted.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let accepted = accepted.lock().clone();
         self.check_records(&nodes, &accepted).await?;
         self.report.storing_followers =
             nodes.iter().filter(|node| node.site.name.starts_with("follower")).map(|node| node.key).collect();
@@ -116,7 +117,7 @@ impl Run<'_> {
         let members = self.supers.members();
         // Numbers below `members.len()` stand for supers, higher ones for the other nodes.
         let drawn = self.random.index(members.len() + nodes.len());
-        let count = || accepted.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let count = || accepted.lock().len();
         let (before, since) = (count(), Instant::now());
         let name = match (members.get(drawn), drawn.checked_sub(members.len()).and_then(|at| nodes.get_mut(at))) {
             (Some(at), _) => {
@@ -258,7 +259,7 @@ async fn run_user(
             }
             tokio::time::sleep(RETRY_DELAY).await;
         };
-        accepted.lock().unwrap_or_else(PoisonError::into_inner).insert(digest, sequence);
+        accepted.lock().insert(digest, sequence);
         tokio::time::sleep(SUBMIT_DELAY).await;
     }
     Ok(())

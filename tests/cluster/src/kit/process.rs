@@ -5,10 +5,10 @@ use std::io::{BufRead as _, BufReader, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{TIMEOUT, program, try_until};
@@ -81,14 +81,9 @@ impl Process {
         written.unwrap_or_else(|error| panic!("{} takes no input: {error}", self.name));
     }
 
-    fn output(&self) -> MutexGuard<'_, Lines> {
-        // Ignore a poisoned lock, so that a failed test can still show the output.
-        self.output.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for the next line, without a timeout. `None` at the end of the output.
     pub fn read_line(&mut self) -> Option<String> {
-        self.output().pending.recv().ok()
+        self.output.lock().pending.recv().ok()
     }
 
     /// All lines so far, except those that [`Process::read_line`] has taken.
@@ -96,7 +91,7 @@ impl Process {
         if let Some(log) = &self.log {
             return String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).lines().map(Into::into).collect();
         }
-        let mut output = self.output();
+        let mut output = self.output.lock();
         let Lines { received, pending } = &mut *output;
         received.extend(pending.try_iter());
         received.clone()
@@ -115,7 +110,7 @@ impl Process {
     /// Waits for a matching line, starting at index `from`. Returns the line and the index after it.
     #[track_caller]
     pub fn wait_for_line_after(&self, from: usize, what: &str, wanted: impl Fn(&str) -> bool) -> (String, usize) {
-        let (deadline, mut output, mut at) = (Instant::now() + TIMEOUT, self.output(), from);
+        let (deadline, mut output, mut at) = (Instant::now() + TIMEOUT, self.output.lock(), from);
         loop {
             while let Some(line) = output.received.get(at) {
                 at += 1;
@@ -150,7 +145,7 @@ impl Process {
         let what = format!("{} to exit", self.name);
         try_until(TIMEOUT, &what, || Ok(self.child.try_wait()?.is_some())).unwrap();
         let status = self.child.wait().unwrap();
-        let mut output = self.output();
+        let mut output = self.output.lock();
         loop {
             match output.pending.recv_timeout(TIMEOUT) {
                 Ok(line) => output.received.push(line),

@@ -30,16 +30,12 @@ const PROBE: &str = "mount -t tmpfs tmpfs /run && ip netns add a && ip link add 
 pub struct Namespaces(());
 
 /// Whether this process runs in its own namespaces.
-#[must_use]
 pub fn in_own_namespaces() -> bool {
     std::env::var_os(ENTERED).is_some()
 }
 
 /// Restarts this program in its own namespaces. Returns if it already runs there, if the machine does not allow them,
 /// or if the variable `FAULTS_NO_NETWORK` is set, which tests use to select proxies.
-///
-/// # Errors
-/// Namespaces are allowed, but the program cannot be started there.
 pub fn enter() -> Result<()> {
     if in_own_namespaces() || std::env::var_os("FAULTS_NO_NETWORK").is_some() {
         return Ok(());

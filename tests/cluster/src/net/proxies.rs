@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -68,7 +69,7 @@ impl Proxies {
     }
 
     pub(super) fn register_process(&self, at: usize, pid: u32) {
-        let mut pids = self.shared.pids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pids = self.shared.pids.lock();
         pids.retain(|_, number| *number != at);
         pids.insert(pid, at);
     }
@@ -95,7 +96,7 @@ async fn serve(listener: TcpListener, at: usize, to: SocketAddr, shared: Arc<Sha
 }
 
 async fn forward(caller: TcpStream, peer: SocketAddr, at: usize, to: SocketAddr, shared: Arc<Shared>) {
-    let pids = shared.pids.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let pids = shared.pids.lock().clone();
     let lookup = tokio::task::spawn_blocking(move || caller_of(peer, &pids));
     let Ok(from) = lookup.await else { return };
     // During a partition, a new connection waits, as if its packets were lost.
@@ -193,7 +194,7 @@ mod tests {
     async fn data_waits_during_a_partition() {
         let shared = Arc::new(Shared { pids: Mutex::default(), cuts: watch::Sender::default() });
         // Register this process as super 3.
-        shared.pids.lock().unwrap().insert(std::process::id(), 3);
+        shared.pids.lock().insert(std::process::id(), 3);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, 1, echo().await, Arc::clone(&shared)));

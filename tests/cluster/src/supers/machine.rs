@@ -73,9 +73,6 @@ fn clear_folder(data: &Path) -> Result<()> {
 
 impl Supers {
     /// Sets the offset of a super's clock in hours. Returns whether the machine supports it.
-    ///
-    /// # Errors
-    /// The offset cannot be written.
     pub fn set_clock(&self, at: usize, hours: i32) -> Result<bool> {
         let sign = if hours < 0 { "" } else { "+" };
         std::fs::write(self.super_at(at)?.folder.join(CLOCK), format!("{sign}{hours}h"))?;
@@ -83,9 +80,6 @@ impl Supers {
     }
 
     /// Freezes or unfreezes a super's disk. Returns whether it has its own disk.
-    ///
-    /// # Errors
-    /// The system command failed.
     pub fn freeze(&self, at: usize, frozen: bool) -> Result<bool> {
         let folder = &self.super_at(at)?.folder;
         if !folder.join(DISK).exists() {
@@ -96,9 +90,6 @@ impl Supers {
     }
 
     /// Copies a super's data folder while its process is paused, like a snapshot of its disk.
-    ///
-    /// # Errors
-    /// A file cannot be copied.
     pub fn copy_data(&self, at: usize) -> Result<()> {
         let folder = &self.super_at(at)?.folder;
         std::fs::create_dir_all(folder.join(COPY))?;
@@ -112,9 +103,6 @@ impl Supers {
     }
 
     /// Restores the copied data folder of a stopped super.
-    ///
-    /// # Errors
-    /// A file cannot be copied.
     pub fn restore_copy(&self, at: usize) -> Result<()> {
         let folder = &self.super_at(at)?.folder;
         for file in ["super.redb", "raft.redb"] {
@@ -125,9 +113,6 @@ impl Supers {
 
     /// Empties the data folder of a stopped super. Also adds the other supers to its config, because an empty super
     /// without other supers in its config refuses to start.
-    ///
-    /// # Errors
-    /// A file cannot be read, written or deleted.
     pub fn clear_data(&self, at: usize) -> Result<()> {
         let node = self.super_at(at)?;
         let file = node.folder.join("node.toml");
@@ -147,9 +132,6 @@ impl Supers {
 
     /// Restarts all members. Those in `moved` get new addresses, which are written to the config files of all members.
     /// Returns whether the network supports new addresses.
-    ///
-    /// # Errors
-    /// A config file cannot be changed, or a super cannot be restarted.
     pub async fn change_addresses(&mut self, moved: &[usize]) -> Result<bool> {
         for at in self.members() {
             self.kill(at)?;
@@ -177,17 +159,11 @@ impl Supers {
     }
 
     /// Writes a backup of the cluster with the operator's command.
-    ///
-    /// # Errors
-    /// The command failed.
     pub fn backup(&self, at: usize) -> Result<()> {
         self.operate(at, &["cluster", "backup", BACKUP, "--force"])
     }
 
     /// Restores the cluster from the backup on a stopped super with an empty data folder, and starts it.
-    ///
-    /// # Errors
-    /// The command failed, or the super cannot be started.
     pub async fn restore(&mut self, at: usize) -> Result<()> {
         self.operate(at, &["cluster", "restore", BACKUP])?;
         for other in self.members().into_iter().filter(|other| *other != at) {

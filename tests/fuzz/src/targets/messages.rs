@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use kernel::base::id::{Digest, LogIndex, ProtocolVersion, RoundId, Term};
 use kernel::checks::service::Service;
+use kernel::{Digest, LogIndex, ProtocolVersion, RoundId, Term};
 use prost::Message;
 use wire::message::{FromFollower, Hello, Ping, Pong, Role, SuperAddress, ToFollower, Welcome};
 use wire::records::{self, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};

@@ -8,10 +8,9 @@ use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
     OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
-use kernel::base::id::Digest;
-use kernel::machine::command::Command;
 use kernel::records::record::Record;
 use kernel::signed::Proof;
+use kernel::{Command, Digest};
 use serde_json::json;
 
 use super::{cluster, key};

@@ -6,9 +6,9 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kernel::base::id::{ClusterId, Digest, NodeId, ProtocolVersion};
 use kernel::checks::service::Endpoint;
 use kernel::points::address::PayoutAddress;
+use kernel::{ClusterId, Digest, NodeId, ProtocolVersion};
 use net::joining::token::JoinToken;
 use wire::setup::TokenContent;
 

@@ -7,11 +7,8 @@ use std::collections::BTreeSet;
 
 use kernel::base::random::Random;
 use kernel::checks::CheckMode;
-use kernel::machine::command::Operation;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
-use kernel::testing;
+use kernel::{Operation, Settings, State, testing};
 
 use crate::net::NetworkQuality;
 use crate::raft::Id;
@@ -102,7 +99,6 @@ impl FaultKind {
     ];
 
     /// Name of the counter for this kind.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kill => "kills",

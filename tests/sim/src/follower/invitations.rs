@@ -2,12 +2,9 @@
 //! try without it, or with a secret that was never issued, and get the right token after a refusal.
 
 use config::Role;
-use kernel::base::id::Digest;
 use kernel::base::limits::PERMIT_MS;
-use kernel::machine::command::{Command, Operation};
-use kernel::machine::outcome::{Outcome, Reply};
 use kernel::members::admission::{AdmissionError, Terms};
-use kernel::testing;
+use kernel::{Command, Digest, Operation, Outcome, Reply, testing};
 use net::joining::applicant::token_file;
 use net::joining::token::JoinToken;
 

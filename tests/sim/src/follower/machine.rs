@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::random::Random;
 use net::call::CallError;
 use net::dial::{self, DIAL_TIMEOUT, DialError, Dialer, LocalEndpoint, SuperConnection};

@@ -17,7 +17,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use config::{Config, Role};
 use follower::role::{FollowerView, PreparedFollower};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::random::mix;
 use kernel::checks::service::Service;
 use kernel::members::owner::maintenance::Window;

@@ -6,9 +6,8 @@ use std::path::PathBuf;
 
 use config::PeerAddress;
 use kernel::base::envelope::MAINTENANCE_TYPE;
-use kernel::machine::command::Claim;
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::members::HelloRejection;
+use kernel::{Claim, Rejection, Reply};
 use serde_json::json;
 
 use super::Health;

@@ -1,6 +1,6 @@
 //! Checks that replicas agree, by comparing hashes of the whole state.
 
-use kernel::machine::state::State;
+use kernel::State;
 
 use super::Oracle;
 use crate::raft::Id;

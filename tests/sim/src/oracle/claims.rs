@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::NodeId;
-use kernel::base::units::Points;
-use kernel::machine::command::Claim;
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Claim, NodeId, Points, Rejection, Reply};
 
 use super::Oracle;
 

@@ -1,12 +1,9 @@
 //! The promises to owners: a member gets no strike that it does not deserve, and is paid while it answers.
 
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{ClusterEvent, Outcome, RoundRecord};
 use kernel::members::QueueState;
 use kernel::members::owner::OwnerChange;
 use kernel::round::Presence;
+use kernel::{ClusterEvent, Command, NodeId, Outcome, RoundRecord, Standing};
 
 use super::rounds::MemberInRound;
 use crate::follower::Goodbye;

@@ -1,8 +1,6 @@
 //! The promises about keys: a member keeps everything under a new key, and only its owner moves its points.
 
-use kernel::base::id::NodeId;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Outcome, Rejection};
+use kernel::{Command, NodeId, Outcome, Rejection};
 
 use super::rounds::MembersBefore;
 use crate::follower::THIEF;

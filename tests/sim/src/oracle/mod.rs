@@ -16,9 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) use claims::Ledger;
-use kernel::base::id::{NodeId, RoundId, Term};
-use kernel::machine::state::State;
 use kernel::round::OpenRound;
+use kernel::{NodeId, RoundId, State, Term};
 
 use crate::Micros;
 use crate::raft::{Id, Payload};

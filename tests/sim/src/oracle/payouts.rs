@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Command, Operation};
-use kernel::machine::outcome::{Outcome, Reply, RowWrite};
 use kernel::members::Member;
 use kernel::members::owner::{OwnerAction, OwnerRequest};
 use kernel::points::payout::{Payout, PayoutRow};
+use kernel::{Command, NodeId, Operation, Outcome, Reply, RowWrite};
 
 use crate::payouts::PERIOD_US;
 use crate::world::World;

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::{LogIndex, MemberNumber, NodeId};
-use kernel::base::standing::Standing;
-use kernel::machine::command::{Command, Settle};
-use kernel::machine::outcome::{ClusterEvent, RoundRecord};
 use kernel::round::{OpenRound, PartialReport, Presence, guard};
+use kernel::{ClusterEvent, Command, LogIndex, MemberNumber, NodeId, RoundRecord, Settle, Standing};
 
 use crate::MS;
 use crate::policies::POINTS;

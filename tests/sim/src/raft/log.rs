@@ -20,45 +20,38 @@ pub struct Log {
 
 impl Log {
     /// An empty log after a snapshot.
-    #[must_use]
     pub fn after(snapshot: Arc<Snapshot>) -> Self {
         let start = (snapshot.index, snapshot.term);
         Self { durable: start.0, start, snapshot, entries: VecDeque::new() }
     }
 
     /// Index of the last entry.
-    #[must_use]
     pub fn last(&self) -> u64 {
         self.start.0 + self.entries.len() as u64
     }
 
     /// Number of stored entries.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Whether no entries are stored.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Index of the last entry on the disk.
-    #[must_use]
     pub const fn durable(&self) -> u64 {
         self.durable
     }
 
     /// The entry at an index, if it is stored.
-    #[must_use]
     pub fn get(&self, index: u64) -> Option<&Entry> {
         let at = index.checked_sub(self.start.0 + 1)?;
         self.entries.get(at as usize)
     }
 
     /// The term of a stored entry, or of the one before the first stored entry.
-    #[must_use]
     pub fn term(&self, index: u64) -> Option<u64> {
         if index == self.start.0 {
             return Some(self.start.1);
@@ -104,7 +97,6 @@ impl Log {
     }
 
     /// The last membership in the log, and the index of its entry.
-    #[must_use]
     pub fn config(&self) -> (u64, Config) {
         for (at, entry) in self.entries.iter().enumerate().rev() {
             if let Payload::Config(config) = &*entry.payload {

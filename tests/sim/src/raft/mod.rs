@@ -10,8 +10,7 @@ mod replica;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
+use kernel::{Command, State};
 pub use log::Log;
 pub use replica::{Raft, Role};
 
@@ -36,13 +35,11 @@ impl Config {
     }
 
     /// Whether a member votes.
-    #[must_use]
     pub fn votes(&self, id: Id) -> bool {
         self.voters.contains(&id) || self.outgoing.as_ref().is_some_and(|out| out.contains(&id))
     }
 
     /// All members that get entries.
-    #[must_use]
     pub fn all_members(&self) -> BTreeSet<Id> {
         let mut all: BTreeSet<Id> = self.voters.union(&self.learners).copied().collect();
         all.extend(self.outgoing.iter().flatten());

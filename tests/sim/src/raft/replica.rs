@@ -94,7 +94,6 @@ impl Raft {
     }
 
     /// The disk's contents after a crash. With `loses_unsynced`, unsynced entries are lost.
-    #[must_use]
     pub fn disk(mut self, loses_unsynced: bool) -> (u64, Option<Id>, Log) {
         if loses_unsynced {
             self.log.drop_unsynced();
@@ -103,7 +102,6 @@ impl Raft {
     }
 
     /// When [`Raft::tick`] is due.
-    #[must_use]
     pub fn due_us(&self) -> Micros {
         if self.role == Role::Leader { self.heartbeat_us } else { self.election_us }
     }
@@ -174,7 +172,6 @@ impl Raft {
     }
 
     /// Whether another replica has almost all committed entries.
-    #[must_use]
     pub fn is_caught_up(&self, id: Id) -> bool {
         self.progress.get(&id).is_some_and(|peer| peer.matched + 10 >= self.commit)
     }

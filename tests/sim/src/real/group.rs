@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kernel::base::id::NodeId;
-use kernel::machine::command::Command;
 use kernel::machine::divergence::Comparison;
-use kernel::machine::state::State;
 use kernel::round::SignedPartialReport;
+use kernel::{Command, NodeId, State};
 use raft::Group;
 
 use super::Notification;
@@ -46,7 +44,7 @@ impl World {
             // A deliberate bug: answers from the local state before the command is committed.
             let process = self.supers[usize::from(id)].process_ref().expect("it runs");
             let mut state: State = process.state.clone();
-            let answer = Box::new(Ok(state.apply(kernel::base::id::LogIndex(process.applied + 1), &command).reply));
+            let answer = Box::new(Ok(state.apply(kernel::LogIndex(process.applied + 1), &command).reply));
             let _ = notify_tx.send(Notification::Answered { id, run_number, purpose, answer });
         }
         tokio::spawn(async move {

@@ -4,11 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use kernel::base::id::{ClusterId, LogIndex, NodeId};
-use kernel::machine::command::{Command, CreateCluster, Super as Holder};
-use kernel::machine::outcome::RowWrite;
-use kernel::machine::state::State;
-use kernel::testing;
+use kernel::{ClusterId, Command, CreateCluster, LogIndex, NodeId, RowWrite, State, Super as Holder, testing};
 use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, Timing, WallClock, Watcher};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{
@@ -97,7 +93,7 @@ impl Watcher for AppliedWatcher {
         });
     }
 
-    fn on_events(&self, _: Vec<kernel::machine::outcome::ClusterEvent>) {}
+    fn on_events(&self, _: Vec<kernel::ClusterEvent>) {}
 }
 
 /// A started process: its replica, and the state on its disk.
@@ -180,7 +176,7 @@ impl RealRaft {
         let log_end = LogFile::open(&Disk::lossy(&machine.log))?.1.last;
         let stored = applied.max(index(log_end));
         let founder = Holder { node: machine.key, name: String::new(), address: address(id) };
-        let settings = kernel::machine::settings::Settings::default();
+        let settings = kernel::Settings::default();
         let parts = GroupOptions {
             key: machine.key,
             address: address(id),
@@ -266,7 +262,7 @@ fn settle_again(disk: &Disk) {
     let mut state = store.load().expect("its own state");
     let Ok(Some(settle)) = store.settlement(state.meta.settled) else { return };
     let at = state.meta.applied;
-    state.meta.settled = kernel::base::id::RoundId(settle.round.0 - 1);
+    state.meta.settled = kernel::RoundId(settle.round.0 - 1);
     let outcome = state.apply(at, &Command::Settle(Box::new(settle)));
     if outcome.reply.is_ok() {
         let writes: Vec<RowWrite> = outcome

@@ -42,7 +42,7 @@ pub(crate) struct RealRaft {
     /// Whether a membership change is in progress.
     changing: bool,
     /// The last round whose settlement was acknowledged.
-    acknowledged: kernel::base::id::RoundId,
+    acknowledged: kernel::RoundId,
 }
 
 impl RealRaft {
@@ -57,7 +57,7 @@ impl RealRaft {
             machines: Vec::new(),
             wanted: None,
             changing: false,
-            acknowledged: kernel::base::id::RoundId(0),
+            acknowledged: kernel::RoundId(0),
         }
     }
 

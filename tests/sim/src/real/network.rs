@@ -3,7 +3,7 @@
 //! connections break. When a machine is down, its peers get no answer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -11,8 +11,9 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use kernel::base::random::{Random, mix};
+use parking_lot::{Mutex, MutexGuard};
 use raft::{Caller, Connecting, Connector, Io, Lane, RaftServer};
 use store::Replica;
 use tokio::sync::Notify;
@@ -114,7 +115,7 @@ impl RealNetwork {
     }
 
     pub(super) fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.shared.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.inner.lock()
     }
 
     /// A hash of all traffic.

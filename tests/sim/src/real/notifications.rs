@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::RoundId;
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Command, Rejection, Reply, RoundId};
 use raft::{Group, GroupError, Leadership};
 
 use crate::raft::{Id, Payload};

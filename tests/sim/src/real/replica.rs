@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::base::id::{LogIndex, NodeId};
-use kernel::machine::command::Command;
-use kernel::machine::state::State;
 use kernel::points::payout::PayoutRow;
+use kernel::{Command, LogIndex, NodeId, State};
 use raft::Group;
 use store::{Store, StoreError};
 

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::machine::command::Command;
-use kernel::machine::outcome::{Rejection, Reply};
 use kernel::round::leader::LeaderRounds;
-use kernel::testing;
 use kernel::time::clock::StateTime;
+use kernel::{Command, LogIndex, Rejection, Reply, RoundId, testing};
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};
 use crate::PlantedBug;
@@ -77,7 +74,7 @@ impl World {
     }
 
     /// Replaces a super's state by that of a snapshot.
-    pub(crate) fn replace_state(&mut self, id: Id, state: kernel::machine::state::State) {
+    pub(crate) fn replace_state(&mut self, id: Id, state: kernel::State) {
         self.count("snapshots installed");
         self.log_event(|_| format!("super {id} installs a snapshot"));
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
@@ -233,7 +230,7 @@ impl World {
 }
 
 /// The deliberate bug [`PlantedBug::SettledTwice`]: applies the settlement again.
-fn settle_again(state: &mut kernel::machine::state::State, index: u64, command: &Command) {
+fn settle_again(state: &mut kernel::State, index: u64, command: &Command) {
     if let Command::Settle(settle) = command
         && settle.round.0 % 50 == 7
     {

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::NodeId;
 use kernel::checks::result::CheckResult;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
-use kernel::machine::state::State;
 use kernel::round::OpenRound;
+use kernel::{NodeId, State};
 
 use super::hello::source;
 use crate::Micros;

@@ -3,11 +3,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::{ClusterId, LogIndex};
-use kernel::machine::command::CreateCluster;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::state::State;
-use kernel::testing;
+use kernel::{ClusterId, CreateCluster, FeatureLevel, LogIndex, State, testing};
 use net::keys::NodeKey;
 
 use super::{CLUSTER, Disk, DiskContents, ProcessState, START_MS, Super};

@@ -1,12 +1,10 @@
 //! Answers the hello of a follower with the kernel's decisions, and updates the follower after each settlement.
 
 use api::directory::Directory;
-use kernel::machine::command::Ip;
-use kernel::machine::outcome::{Rejection, Reply};
-use kernel::machine::state::State;
 use kernel::members::reception::{Arrival, HelloAnswer, SuperLoad, hello_wait_us};
 use kernel::members::welcome::WelcomeContent;
 use kernel::members::{self, HelloRejection};
+use kernel::{Ip, Rejection, Reply, State};
 use wire::message::{Hello, ToFollower};
 
 use super::{PendingRequest, Process, Super};

@@ -18,16 +18,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hello::PendingHello;
-use kernel::base::id::{NodeId, RoundId, Term};
+use kernel::Super as Holder;
 use kernel::base::limits::VOID_LAG_DIVISOR;
-use kernel::machine::command::Super as Holder;
-use kernel::machine::state::State;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::leader::LeaderRounds;
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::{Carry, Walk};
 use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
 use kernel::time::clock::{Clock, Reading, StateTime};
+use kernel::{NodeId, RoundId, State, Term};
 use net::keys::NodeKey;
 use streams::ForwardedRequest;
 
@@ -363,7 +362,7 @@ impl World {
         if process.raft.model().is_some()
             && let Some(adjust) = process.clock.compare(&process.state.meta, wall_ms, &others, now_us)
         {
-            self.propose(id, Payload::Command(kernel::machine::command::Command::AdjustTime(adjust)));
+            self.propose(id, Payload::Command(kernel::Command::AdjustTime(adjust)));
         }
     }
 

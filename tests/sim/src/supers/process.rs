@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kernel::base::id::{RoundId, Term};
 use kernel::round::opening::{Availability, Queues};
 use kernel::round::walk::Carry;
 use kernel::time::clock::Clock;
+use kernel::{RoundId, Term};
 
 use super::{DiskContents, PendingRequest, Process, ProcessState, Replica};
 use crate::Micros;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 
 use crate::raft::{Id, Raft, Role};
 use crate::{Micros, real};

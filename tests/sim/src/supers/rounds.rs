@@ -1,6 +1,6 @@
 //! Rounds on a super: its walks, and its additional work as the leader.
 
-use kernel::machine::command::Command;
+use kernel::Command;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::leader::{LeaderStep, MergeInput};
@@ -52,7 +52,7 @@ impl World {
         id: Id,
         leader: Id,
         open: OpenRound,
-        queue: std::sync::Arc<[kernel::base::id::NodeId]>,
+        queue: std::sync::Arc<[kernel::NodeId]>,
         waited_us: Micros,
     ) {
         let now_us = self.now_us;
@@ -81,7 +81,7 @@ impl World {
         id: Id,
         leader: Id,
         open: OpenRound,
-        queue: std::sync::Arc<[kernel::base::id::NodeId]>,
+        queue: std::sync::Arc<[kernel::NodeId]>,
         start: (Micros, [u8; 16]),
     ) {
         self.update_availability(id);
@@ -291,7 +291,7 @@ fn find_finished_walk(walks: &std::collections::VecDeque<ActiveWalk>, now_us: Mi
 }
 
 /// Applies the leader's deliberate bugs to a report.
-fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::machine::state::State) -> Report {
+fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Report {
     match bug {
         PlantedBug::StrikesInSuspectRounds => report.guard_result.causes = 0,
         PlantedBug::AbsentAsUnknown => {

@@ -2,10 +2,8 @@
 
 use std::sync::LazyLock;
 
-use kernel::base::id::NodeId;
 use kernel::base::random::mix;
-use kernel::machine::command::{Claim, Command, Join, Leave};
-use kernel::machine::outcome::{Rejection, Reply};
+use kernel::{Claim, Command, Join, Leave, NodeId, Rejection, Reply};
 use net::keys::NodeKey;
 use wire::message::{FromFollower, ToFollower};
 
@@ -16,7 +14,6 @@ use crate::raft::{Id, Payload};
 use crate::world::{Event, World};
 use crate::{Micros, S, real};
 
-/// The key of the bootstrap node.
 static BOOTSTRAP_KEY: LazyLock<NodeId> = LazyLock::new(|| NodeKey::from_seed(&[0xb0; 32]).id());
 /// Time after which a request to the leader fails.
 const PROPOSE_TIMEOUT_US: Micros = 10 * S;

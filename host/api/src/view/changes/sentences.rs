@@ -1,9 +1,9 @@
 //! Turns a row of the change log into a sentence.
 
-use kernel::machine::outcome::{ChangeLogEntry, ChangeSubject, PolicyStep};
 use kernel::policies::NEUTRAL;
 use kernel::policies::change::PolicyChangeKind;
 use kernel::policies::decide::Slot;
+use kernel::{ChangeLogEntry, ChangeSubject, PolicyStep};
 
 /// A change in words. The text still has complete keys and digests.
 pub(super) struct Sentence {
@@ -104,8 +104,7 @@ fn of_policy(slot: Slot, step: PolicyStep, change: &ChangeLogEntry) -> (&'static
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::{Digest, NodeId};
-    use kernel::machine::state::State;
+    use kernel::{Digest, NodeId, State};
 
     use super::*;
     use crate::view::{ChangeContext, ChangeView};

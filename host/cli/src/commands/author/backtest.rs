@@ -29,7 +29,7 @@ use document::Document;
 pub use dry_run::{DryRun, dry_run};
 use history::History;
 pub use history::fetch;
-use kernel::machine::command::Command;
+use kernel::Command;
 use kernel::policies::decide::Slot;
 use kernel::replay::backtest::{Score, Step, Trial};
 use kernel::replay::simulation::Rules;

@@ -9,7 +9,7 @@ use commands::options::output::OutputOptions;
 use commands::options::values::slot;
 use commands::text::{Columns, pluralize};
 use config::builtin;
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::decide::{Fault, Slot};
 use serde_json::json;
 

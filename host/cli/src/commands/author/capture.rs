@@ -10,10 +10,9 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
-use kernel::base::id::Digest;
-use kernel::machine::settings::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
+use kernel::{Digest, Settings};
 use policy::{CaseWriter, Expected, FailedCall};
 use serde_json::json;
 

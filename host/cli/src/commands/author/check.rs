@@ -8,7 +8,7 @@ use commands::options::output::OutputOptions;
 use commands::options::values::slot;
 use commands::text::pairs;
 use config::{Component, PolicySource, builtin};
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::decide::Slot;
 use policy::FailedCall;
 

@@ -7,8 +7,8 @@ use commands::failure::Failure;
 use commands::files::{read_failure, read_text};
 use commands::options::connection::ConnectionOptions;
 use config::{builtin, input, json};
+use kernel::Settings;
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::Slot;
 
 pub fn create_engine() -> Result<policy::Engine, Failure> {

@@ -6,8 +6,8 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{NONE, pairs, pluralize};
+use kernel::Settings;
 use kernel::checks::exchange::Transport;
-use kernel::machine::settings::Settings;
 use kernel::policies::decide::{Description, Slot};
 use serde_json::Value;
 

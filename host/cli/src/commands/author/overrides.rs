@@ -3,7 +3,7 @@
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::values::assignment;
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 
 /// The cluster settings that apply while a policy is checked or measured.
 #[derive(Clone, Debug, Args)]

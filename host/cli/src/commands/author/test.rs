@@ -9,7 +9,7 @@ use commands::files::read_text;
 use commands::options::output::{Format, OutputOptions};
 use commands::options::values::slot;
 use commands::text::{pluralize, print};
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::decide::Slot;
 use policy::CaseError;
 use serde_json::json;

@@ -2,8 +2,8 @@
 
 use api::view::CheckView;
 use commands::text::{pairs, pluralize};
+use kernel::Seat;
 use kernel::base::format::hex;
-use kernel::base::id::Seat;
 use kernel::checks::exchange::{Reply, Request, Seed};
 use kernel::checks::filter::DEFAULT_PORTS;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};

@@ -12,8 +12,8 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::slot;
 use commands::signed::{SignOptions, approval_text};
 use commands::text::{NONE, field, note};
-use kernel::base::id::{Digest, IdPrefix};
 use kernel::policies::decide::Slot;
+use kernel::{Digest, IdPrefix};
 
 use super::stage::policies_of_slot;
 use crate::commands::author::component::{read_component, read_config, take_policy_config};

@@ -14,7 +14,7 @@ use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
 use commands::text::{Columns, field, pluralize, short, time};
 use http::Method;
-use kernel::base::id::{Digest, IdPrefix};
+use kernel::{Digest, IdPrefix};
 use serde_json::Value;
 
 use super::stage::find_policy;

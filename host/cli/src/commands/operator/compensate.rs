@@ -16,7 +16,7 @@ use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
 use http::Method;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use serde_json::{Value, json};
 
 const ROUTE: &str = "/v1/compensations";

@@ -15,7 +15,7 @@ use commands::options::values::{public_key, reason};
 use commands::read::nodes::Nodes;
 use commands::text::{Columns, field, time};
 use http::Method;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 
 use super::change::confirm;
 

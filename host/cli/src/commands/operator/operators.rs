@@ -11,9 +11,9 @@ use commands::options::duration::duration_ms;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, format_utc, note, pairs, time};
 use http::Method;
-use kernel::base::id::{Digest, is_name};
 use kernel::base::text::trim_copied;
 use kernel::operator::names::OperatorRole;
+use kernel::{Digest, is_name};
 use rest::access::generate_token;
 use serde::de::IgnoredAny;
 

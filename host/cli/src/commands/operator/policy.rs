@@ -13,7 +13,7 @@ use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
 use commands::text::{Columns, NONE, capture_hint, field, pluralize, short};
 use http::Method;
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 

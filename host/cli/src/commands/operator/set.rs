@@ -10,7 +10,7 @@ use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::members::admission::ADMISSION_NAMES;
 
 use super::change::{confirm, diff_lines};
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn a_change_is_shown_with_its_round_and_delay() {
         for (applies_in_ms, text) in [
-            (Some(3_600_000), "a.b = 1 from round 9 on, in about 1 h 0 min"),
+            (Some(3_600_000), "a.b = 1 from round 9 on, in about 1 h"),
             (Some(0), "a.b = 1 from round 9 on, which is the next one"),
             (None, "a.b = 1 from round 9 on"),
         ] {

@@ -6,7 +6,7 @@ use commands::client::decode;
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, note, sentence};
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::policies::decide::Slot;
 use serde_json::Value;
 

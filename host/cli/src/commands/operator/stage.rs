@@ -15,7 +15,7 @@ use commands::options::source::ReadOptions;
 use commands::options::values::{reason, require_round_slot, slot};
 use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
 use http::Method;
-use kernel::base::id::IdPrefix;
+use kernel::IdPrefix;
 use kernel::base::limits::{CANDIDATES, COMPILE_S, STAGE_S};
 use kernel::base::text::trim_copied;
 use kernel::checks::CheckMode;

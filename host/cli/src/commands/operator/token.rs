@@ -16,7 +16,7 @@ use commands::options::values::{optional_reason, role};
 use commands::text::{Columns, field, note, pluralize, short, time};
 use config::{PeerAddress, Role};
 use http::Method;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::base::limits::INVITATION_USES;
 use kernel::base::text::trim_copied;
 use kernel::supers::permits::TrustedRole;

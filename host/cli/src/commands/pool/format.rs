@@ -8,9 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use api::view::{PoolEntryView, PoolView};
 use clap::{Args, ValueEnum};
 use commands::text::short;
-use kernel::base::id::{NodeId, is_name};
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Service, ServiceError};
+use kernel::{NodeId, is_name};
 
 const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
 /// nginx refuses an upstream without servers. It never connects to one that is marked as down.

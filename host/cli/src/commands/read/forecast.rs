@@ -198,7 +198,7 @@ mod tests {
             ScoredConstants { prior_failures_milli: 20, prior_hours_milli: 900, ..ScoredConstants::default() };
         let fit = ForecastFit { learned, recommended: true, ..ForecastFit::default() };
         let text = fit_text(&fit);
-        let mut settings = kernel::machine::settings::Settings::default();
+        let mut settings = kernel::Settings::default();
         for (key, value) in text.lines().filter_map(|line| line.split_once("cluster set ")?.1.split_once(' ')) {
             settings.set(key, value).unwrap();
         }

@@ -15,10 +15,9 @@ use commands::files::read_text;
 use commands::options::output::OutputOptions;
 use commands::text::pluralize;
 use kernel::base::format::hex;
-use kernel::base::id::Digest;
-use kernel::base::standing::Standing;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Policy, Slot};
+use kernel::{Digest, Standing};
 use net::files;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -222,7 +221,7 @@ fn compare(view: &InputsView, answer: &DerivedAnswer, policy: &dyn Policy) -> Re
             let (recorded, derived) = (describe(row.answer, policy), describe(Some(*derived), policy));
             return Err(format!("for {} the file has [{recorded}], but the policy decides [{derived}]", row.node));
         }
-        if row.memory_after != answer.memory.get(at * bytes..(at + 1) * bytes).map(hex) {
+        if row.memory_after != answer.memory.get(at * bytes..(at + 1) * bytes).map(|bytes| hex(bytes).to_string()) {
             return Err(format!("its memory of {} after the round differs", row.node));
         }
     }

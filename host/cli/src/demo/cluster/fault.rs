@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use config::Role;
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
-use kernel::machine::state::State;
+use kernel::{NodeId, Standing, State};
 
 use super::Cluster;
 use crate::failure::Failure;

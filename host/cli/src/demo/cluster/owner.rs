@@ -4,8 +4,7 @@
 
 use api::payload::{All, ClaimAmount, ClaimPayload, OwnerPayload, Payload, PayoutAddressPayload};
 use commands::signed::{Request, Signer};
-use kernel::base::id::NodeId;
-use kernel::machine::command::{Amount, AuthMethod, Command, Operate, Operation};
+use kernel::{Amount, AuthMethod, Command, NodeId, Operate, Operation};
 use net::keys::NodeKey;
 
 use super::Cluster;

@@ -5,13 +5,10 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::NodeId;
-use kernel::base::standing::Standing;
 use kernel::checks::CheckMode;
 use kernel::checks::service::{Endpoint, Host, Service};
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
-use kernel::machine::state::State;
 use kernel::members::Member;
+use kernel::{AuthMethod, Command, NodeId, Operate, Operation, Standing, State};
 
 use super::Cluster;
 use crate::demo::mirror::Mirror;

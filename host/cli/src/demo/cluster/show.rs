@@ -1,9 +1,7 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
-use kernel::base::id::{Digest, NodeId};
-use kernel::base::standing::Standing;
-use kernel::machine::state::State;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, NodeId, Standing, State};
 use supernode::SuperPart;
 
 use super::{ADMIN_TOKEN, Cluster, DemoNode, FOUNDER};

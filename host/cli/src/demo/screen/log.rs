@@ -5,13 +5,13 @@
 use std::collections::VecDeque;
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::{AsFd as _, OwnedFd};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::stdio::dup2_stderr;
 
-use super::lock;
 use crate::text::note;
 
 /// Number of log lines that are printed after the full screen has closed.
@@ -45,7 +45,7 @@ impl LogCapture {
             for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
                 let line = anstream::adapter::strip_str(&String::from_utf8_lossy(&line)).to_string();
                 show(&line);
-                let mut last = lock(&stored);
+                let mut last = stored.lock();
                 if last.lines.len() == MAX_REPLAYED_LINES {
                     last.lines.pop_front();
                     last.is_truncated = true;
@@ -63,7 +63,7 @@ impl LogCapture {
             return;
         }
         let _in_time = self.drained.recv_timeout(DRAIN_TIMEOUT);
-        let last = std::mem::take(&mut *lock(&self.last_lines));
+        let last = std::mem::take(&mut *self.last_lines.lock());
         if last.is_truncated {
             note(&format!("the last {MAX_REPLAYED_LINES} log lines follow; to get all lines, add `2>demo.log`"));
         }

@@ -2,7 +2,7 @@
 
 use crate::text::{Columns, NONE};
 use commands::text::wrap::{sanitize, text_width};
-use kernel::base::standing::Standing;
+use kernel::Standing;
 
 const HEADINGS: [&str; 10] = ["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.

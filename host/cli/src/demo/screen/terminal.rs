@@ -3,14 +3,14 @@
 //! The full screen is the terminal's alternate screen, so it adds nothing to the scrollback.
 
 use std::io::{self, IsTerminal as _};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use crossterm::style::{Attribute, Print, SetAttribute};
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, execute, queue};
+use parking_lot::Mutex;
 
 use super::layout::{Frame, Size, Style};
-use super::lock;
 use super::log::LogCapture;
 use crate::failure::Failure;
 use crate::text::print_bytes;
@@ -56,7 +56,7 @@ impl Terminal {
     }
 
     fn enter(&self, show_log_line: impl Fn(&str) + Send + 'static) -> io::Result<()> {
-        let mut session = lock(&self.0);
+        let mut session = self.0.lock();
         let Some(session) = session.as_mut() else { return Ok(()) };
         // Without line wrap, a window that shrinks during a redraw does not scroll.
         execute!(io::stdout(), terminal::EnterAlternateScreen, terminal::DisableLineWrap)?;
@@ -67,11 +67,11 @@ impl Terminal {
     }
 
     pub fn is_open(&self) -> bool {
-        lock(&self.0).is_some()
+        self.0.lock().is_some()
     }
 
     pub fn draw(&self, frame: Frame) -> Result<(), Failure> {
-        let mut session = lock(&self.0);
+        let mut session = self.0.lock();
         let Some(session) = session.as_mut().filter(|session| session.shown != frame) else { return Ok(()) };
         let bytes = encode_changes(&session.shown, &frame);
         print_bytes(&bytes.map_err(|error| Failure::plain(format!("cannot draw the screen: {error}")))?)?;
@@ -81,14 +81,14 @@ impl Terminal {
 
     /// Makes the next `draw` write all lines.
     pub fn forget_frame(&self) {
-        if let Some(session) = lock(&self.0).as_mut() {
+        if let Some(session) = self.0.lock().as_mut() {
             session.shown = Frame::default();
         }
     }
 
     pub fn restore(&self) {
         // The lock is held to the end, so that other threads print their plain lines to a restored terminal.
-        let mut session = lock(&self.0);
+        let mut session = self.0.lock();
         let Some(Session { log, .. }) = session.take() else { return };
         // These calls fail only if the terminal is gone. After a resize, tmux would move parts of an uncleared screen
         // into the scrollback.

@@ -41,7 +41,7 @@ fn checks_are_read_from_a_pipe_in_any_order() {
         let file = read_from_pipe(&format!("node,port,minute,up\n{}", rows.concat())).unwrap();
         assert!(letters(&file) == expected());
         assert_eq!((file.summary.share.up + file.summary.share.down, file.summary.notes.len()), (NODES * MINUTES, 0));
-        rows.sort_by_cached_key(|row| kernel::base::id::Digest::of(row.as_bytes()));
+        rows.sort_by_cached_key(|row| kernel::Digest::of(row.as_bytes()));
     }
 }
 

@@ -16,7 +16,7 @@ use api::view::{MoveView, NodeDetail, OwnerEvent, Status};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use config::{NotifyConfig, parse_public_url};
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use net::retry::RetryDelay;

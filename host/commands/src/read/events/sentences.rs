@@ -6,7 +6,7 @@ use api::events::{
 };
 use api::kinds::{LAGGED, OwnerEventKind, RecordEventKind};
 use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
-use kernel::machine::outcome::PolicyEventKind;
+use kernel::PolicyEventKind;
 use serde_json::Value;
 
 use crate::client::{decode, printable};

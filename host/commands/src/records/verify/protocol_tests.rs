@@ -5,7 +5,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::records::certificate::Verdict;
 use rustls::SignatureScheme;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ fn sha256(parts: &[&[u8]]) -> Vec<u8> {
     Digest::of(&parts.concat()).0.into()
 }
 
-fn hex(text: &str).to_string() -> Vec<u8> {
+fn hex(text: &str) -> Vec<u8> {
     let digits = text.trim_start_matches("sha256:");
     (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
 }
@@ -57,10 +57,10 @@ fn cbor_string(major: u8, bytes: &[u8]) -> Vec<u8> {
 fn attestation(page: &str, certificate: &Value) -> Vec<u8> {
     let fields = code_after(page, "the CBOR array").strip_prefix("[[id, genesis], ").unwrap().trim_end_matches(']');
     let (id, genesis) = text(&certificate["cluster"]).split_once('#').unwrap();
-    let mut items = vec![[cbor_head(4, 2), cbor_string(3, id.as_bytes()), cbor_string(2, &hex(genesis).to_string())].concat()];
+    let mut items = vec![[cbor_head(4, 2), cbor_string(3, id.as_bytes()), cbor_string(2, &hex(genesis))].concat()];
     items.extend(fields.split(", ").map(|name| match certificate[name].as_u64() {
         Some(number) => cbor_head(0, number),
-        None => cbor_string(2, &hex(text(&certificate[name])).to_string()),
+        None => cbor_string(2, &hex(text(&certificate[name]))),
     }));
     [cbor_head(4, items.len() as u64), items.concat()].concat()
 }
@@ -69,12 +69,12 @@ fn is_signed(key: &Value, signature: &Value, kind: &str, payload: &[u8]) -> bool
     let message = [format!("DSSEv1 {} {kind} {} ", kind.len(), payload.len()).as_bytes(), payload].concat();
     let schemes = rustls::crypto::ring::default_provider().signature_verification_algorithms.mapping;
     let ed25519 = schemes.iter().find(|(scheme, _)| *scheme == SignatureScheme::ED25519).unwrap().1[0];
-    ed25519.verify_signature(&hex(text(key)).to_string(), &message, &STANDARD.decode(text(signature)).unwrap()).is_ok()
+    ed25519.verify_signature(&hex(text(key)), &message, &STANDARD.decode(text(signature)).unwrap()).is_ok()
 }
 
 fn root(leaf: &[u8], certificate: &Value) -> Option<Vec<u8>> {
     let (mut index, mut last) = (number(&certificate["index"]), number(&certificate["count"]) - 1);
-    let mut path = certificate["path"].as_array().unwrap().iter().map(|hash| hex(text(hash)).to_string());
+    let mut path = certificate["path"].as_array().unwrap().iter().map(|hash| hex(text(hash)));
     let mut hash = sha256(&[&[0], leaf]);
     while last > 0 {
         if index % 2 == 1 {
@@ -92,7 +92,7 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
     let (page, certificate) = (page(), &record["certificate"]);
     let payload =
         [text(&record["header"]).as_bytes(), b"\n", &STANDARD.decode(text(&record["body"])).unwrap()].concat();
-    let digest = sha256(&[&hex(text(&record["author"])).to_string(), &payload]);
+    let digest = sha256(&[&hex(text(&record["author"])), &payload]);
     let header: Value = serde_json::from_str(text(&record["header"])).unwrap();
     let is_authentic = record["signature"].is_null()
         || is_signed(&record["author"], &record["signature"], code_after(&page, "payload with the type"), &payload);
@@ -114,10 +114,10 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
     let set = sets.iter().find(|set| set["version"] == certificate["set_version"]).unwrap()["keys"].as_array().unwrap();
     let signers = set.iter().filter(|key| signatures.iter().any(|signature| signature["validator"] == **key)).count();
     let steps = [
-        digest == hex(text(&record["digest"])).to_string() && header["cluster"] == certificate["cluster"],
+        digest == hex(text(&record["digest"])) && header["cluster"] == certificate["cluster"],
         is_authentic,
         index < number(&certificate["count"]) && sequence == number(&certificate["first_sequence"]) + index,
-        root(&leaf, certificate) == Some(hex(text(&certificate["root"])).to_string()),
+        root(&leaf, certificate) == Some(hex(text(&certificate["root"]))),
         signatures.iter().all(|one| is_signed(&one["validator"], &one["signature"], kind, &signed)),
         keys["cluster"] == certificate["cluster"] && signers == signatures.len() && signers * 3 > set.len() * 2,
     ];

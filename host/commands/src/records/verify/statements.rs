@@ -2,10 +2,8 @@
 
 use api::directory::Directory;
 use api::view::HoldingView;
-use kernel::base::id::{LogIndex, RoundId};
-use kernel::base::standing::Standing;
-use kernel::base::units::Points;
 use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
+use kernel::{LogIndex, Points, RoundId, Standing};
 use serde_json::Value;
 
 use super::{parse_exact, parse_signatures};
@@ -81,10 +79,9 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
 mod tests {
     use api::view::to_json;
     use kernel::base::envelope::STATEMENT_TYPE;
-    use kernel::base::id::{ClusterId, Genesis};
-    use kernel::machine::state::State;
     use kernel::points::ledger::Wallet;
     use kernel::points::statement::StatementTree;
+    use kernel::{ClusterId, Genesis, State};
     use net::keys::NodeKey;
 
     use super::*;

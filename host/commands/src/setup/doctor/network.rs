@@ -9,7 +9,7 @@ use api::view::{HistoryReach, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
-use kernel::base::id::{NodeId, ProtocolVersion};
+use kernel::{NodeId, ProtocolVersion};
 use net::connect::resolve;
 use net::dial::{free_port, host_port};
 use net::joining::applicant::token_file;
@@ -314,7 +314,7 @@ fn judge_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use kernel::base::id::ClusterId;
+    use kernel::ClusterId;
 
     use super::*;
 
@@ -383,7 +383,7 @@ mod tests {
 
     #[test]
     fn the_hint_names_the_clock_that_is_wrong() {
-        assert_eq!(judge_clock((-7_200_000, None)).detail, "it is 2 h 0 min behind the cluster's time");
+        assert_eq!(judge_clock((-7_200_000, None)).detail, "it is 2 h behind the cluster's time");
         let blames_cluster = |suspected_ms| !format!("{:?}", judge_clock((-7_200_000, suspected_ms))).contains("NTP");
         assert_eq!([None, Some(-7_260_000), Some(7_200_000)].map(blames_cluster), [false, true, false]);
     }

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use kernel::base::id::{ClusterId, RoundId};
+use kernel::{ClusterId, RoundId};
 use net::keys::NodeKey;
 use net::known_peers::{RoundTiming, SuperList};
 use tokio::time::sleep_until;

@@ -48,13 +48,11 @@ pub struct VersionRange(semver::VersionReq);
 
 impl VersionRange {
     /// Whether a version lies in the range.
-    #[must_use]
     pub fn accepts(&self, version: ProtocolVersion) -> bool {
         self.contains(version.major.into(), version.minor.into())
     }
 
     /// Whether every version that `other` accepts is accepted here, too.
-    #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         // Both ranges can begin and end only at these versions, so it is enough to check them.
         let edges = self.0.comparators.iter().chain(&other.0.comparators).flat_map(|bound| {

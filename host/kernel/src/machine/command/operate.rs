@@ -6,16 +6,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::Super;
-use crate::base::id::{Digest, Genesis, NodeId, RoundId};
-use crate::base::units::Points;
 use crate::checks::service::Endpoint;
-use crate::machine::features::FeatureLevel;
 use crate::members::admission::Terms;
 use crate::operator::names::OperatorRole;
 use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
 use crate::supers::permits::{Applicant, TrustedRole};
+use crate::{Digest, FeatureLevel, Genesis, NodeId, Points, RoundId};
 
 /// How an operator's request was authorized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -69,7 +67,7 @@ pub struct Operate {
 /// See [`Command::OperateIf`](super::Command::OperateIf).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct OperateIf {
-    /// Tag of the state that the operator read, such as [`settings_tag`](crate::machine::state::State::settings_tag).
+    /// Tag of the state that the operator read, such as [`settings_tag`](crate::State::settings_tag).
     #[n(0)]
     pub tag: Digest,
     /// The decision.

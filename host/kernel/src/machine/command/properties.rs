@@ -1,13 +1,11 @@
 //! Properties of all commands: the name in logs, when and by whom it may be proposed, its time stamp and its author.
 
 use super::{Author, Command, Operate, Operation};
-use crate::base::id::NodeId;
-use crate::machine::features::FeatureLevel;
 use crate::operator::properties::InDispute;
+use crate::{FeatureLevel, NodeId};
 
 impl Command {
     /// Its name in logs and counters.
-    #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::CreateCluster(_) => "found",
@@ -82,7 +80,6 @@ impl Command {
     }
 
     /// The operator's decision that it contains.
-    #[must_use]
     pub fn operation(&self) -> Option<&Operation> {
         self.operate().map(|operate| &operate.operation)
     }
@@ -161,7 +158,6 @@ impl Command {
     }
 
     /// Whether only the leader may propose it, in its own term. Other nodes cannot submit such a command.
-    #[must_use]
     pub const fn is_leader_only(&self) -> bool {
         matches!(
             self,

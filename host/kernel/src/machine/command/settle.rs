@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, RoundId, Term};
 use crate::policies::decide::{Fault, Tariff};
 use crate::round::{Report, SignedPartialReport};
+use crate::{Digest, LogIndex, RoundId, Term};
 
 /// See [`Command::Settle`](super::Command::Settle).
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
@@ -79,7 +79,6 @@ pub enum Answer<T> {
 
 impl<T> Answer<T> {
     /// The fault, if it failed.
-    #[must_use]
     pub const fn fault(&self) -> Option<&Fault> {
         match self {
             Self::Fault(fault) => Some(fault),

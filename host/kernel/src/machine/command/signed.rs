@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, NodeId};
 use crate::signed::Proof;
+use crate::{Digest, NodeId};
 
 /// The amount that a claim requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

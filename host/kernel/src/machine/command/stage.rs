@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{AuthMethod, Author};
-use crate::base::id::{Digest, Seat};
 use crate::policies::decide::{Description, Slot};
+use crate::{Digest, Seat};
 
 /// See [`Command::Chunk`](super::Command::Chunk).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

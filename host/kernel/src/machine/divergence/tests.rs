@@ -1,5 +1,5 @@
 use super::*;
-use crate::machine::command::Transfer;
+use crate::Transfer;
 use crate::round::PartialReport;
 use crate::round::fixture::{self, node, partial_from, row, sign};
 

@@ -5,11 +5,10 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, NodeId, RoundId};
-use crate::machine::command::AuthMethod;
 use crate::policies::EMERGENCY;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
+use crate::{AuthMethod, Digest, LogIndex, NodeId, RoundId};
 
 mod untyped;
 

@@ -5,15 +5,12 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, LogIndex, MemberNumber, NodeId, RoundId, Term};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
 use crate::checks::report::CheckCounts;
-use crate::machine::command::AuthMethod;
 use crate::points::ledger::Account;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::GuardResult;
 use crate::settlement::exceptions::Exception;
+use crate::{AuthMethod, Digest, LogIndex, MemberNumber, NodeId, Points, RoundId, Standing, Term};
 
 /// A settled round as stored in history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -72,7 +69,7 @@ pub struct RoundRecord {
     #[n(17)]
     pub reasons: Vec<u16>,
     /// The members to which an answer of a policy did not apply as it was. A member can have several entries. `None` if
-    /// there are none, and always below [`FeatureLevel::FIVE`](crate::machine::features::FeatureLevel::FIVE).
+    /// there are none, and always below [`FeatureLevel::FIVE`](crate::FeatureLevel::FIVE).
     #[n(18)]
     pub exceptions: Option<Vec<(MemberNumber, Exception)>>,
     /// `None` if checks were off.

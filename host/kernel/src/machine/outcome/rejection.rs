@@ -5,8 +5,6 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::id::{Digest, NodeId, RoundId, Seat, Term};
-use crate::base::units::Points;
 use crate::members::admission::AdmissionError;
 use crate::members::owner::key::KeyError;
 use crate::members::owner::maintenance::MaintenanceError;
@@ -14,6 +12,7 @@ use crate::members::owner::objection::ObjectionError;
 use crate::operator::names::OperatorError;
 use crate::policies::approval::ApprovalError;
 use crate::supers::permits::PermitError;
+use crate::{Digest, NodeId, Points, RoundId, Seat, Term};
 
 /// Why a command was refused. Every replica gives the same refusal. An over-claim is refused, but still costs its
 /// penalty.
@@ -131,7 +130,7 @@ pub enum Rejection {
         key: String,
         /// Why it is invalid.
         #[n(1)]
-        error: crate::machine::settings::SettingError,
+        error: crate::SettingError,
     },
     /// No such policy in the slot, or the component of a policy to stage was not uploaded.
     #[n(17)]
@@ -202,7 +201,6 @@ pub enum Rejection {
     /// The wallet has too few points.
     #[n(29)]
     Insufficient {
-        /// Points that are needed.
         #[n(0)]
         needed: Points,
         /// Points in the wallet.

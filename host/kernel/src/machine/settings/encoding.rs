@@ -6,14 +6,13 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{SettingKey, Settings};
-use crate::machine::features::FeatureLevel;
+use crate::FeatureLevel;
 
 /// Position of `accept_versions`, which is the last one.
 const VERSIONS_POSITION: u64 = 100;
 
 impl SettingKey {
     /// The feature level from which all supers know the key.
-    #[must_use]
     pub const fn level(&self) -> FeatureLevel {
         match self.position {
             0..=50 => FeatureLevel(0),

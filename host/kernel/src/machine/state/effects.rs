@@ -5,13 +5,10 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::State;
-use crate::base::id::{LogIndex, MemberNumber, NodeId};
 use crate::base::limits::BLOCK_MEMBERS;
-use crate::base::units::Points;
-use crate::machine::command::Author;
-use crate::machine::outcome::{ChangeLogEntry, ClusterEvent, LedgerLine, Move, RowWrite};
 use crate::members::{Hot, Member};
 use crate::policies::decide::Slot;
+use crate::{Author, ChangeLogEntry, ClusterEvent, LedgerLine, LogIndex, MemberNumber, Move, NodeId, Points, RowWrite};
 
 /// The purpose for which a command is applied. No decision depends on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]

@@ -1,8 +1,7 @@
 use super::*;
 use crate::base::limits::REFUSED_WAIT_MS;
-use crate::machine::command::{Command, Operation};
-use crate::machine::settings::Settings;
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::{Command, Operation, Settings};
 
 fn hello(world: &World, name: &str) -> Hello {
     let join = world.join(name);

@@ -12,16 +12,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{OwnerChange, RequestSequence};
-use crate::base::id::NodeId;
 use crate::base::limits::{FORMER_KEYS, KEY_REPLACEMENTS_DAY, KEY_REPLACEMENTS_ROUND, SIGNED_EXPIRY_MS};
-use crate::base::units::Points;
-use crate::machine::outcome::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, LedgerLine, LineKind, Outcome, Rejection, RowWrite,
-};
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::members::admission::KeyStatus;
 use crate::points::ledger::Account;
+use crate::{
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Effects, LedgerLine, LineKind, NodeId, Outcome, Points, Rejection,
+    RowWrite, State,
+};
 
 /// The owner of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -65,13 +63,11 @@ pub enum KeyError {
 
 impl Member {
     /// The key that owns its points; `None` if that is its own key.
-    #[must_use]
     pub fn owner_key(&self) -> Option<NodeId> {
         Some(self.profile.owner()?.key.as_ref()?.key)
     }
 
     /// Its latest earlier keys, oldest first, each with the time of its replacement in ms since 1970.
-    #[must_use]
     pub fn former_keys(&self) -> &[(NodeId, u64)] {
         self.profile.owner().and_then(|owner| owner.former_keys.as_deref()).unwrap_or_default()
     }
@@ -94,7 +90,6 @@ impl State {
     }
 
     /// The key that replaces a member's key at the next settlement.
-    #[must_use]
     pub fn next_key(&self, node: &NodeId) -> Option<NodeId> {
         self.meta.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
     }

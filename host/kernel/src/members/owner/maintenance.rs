@@ -6,9 +6,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
-use crate::machine::settings::Settings;
-use crate::machine::state::{Meta, State};
 use crate::members::Member;
+use crate::{Meta, Settings, State};
 
 /// A period of maintenance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -23,7 +22,6 @@ pub struct Window {
 
 impl Window {
     /// Whether it contains `now_ms`, by any of the [possible times](Meta::possible_offsets_ms).
-    #[must_use]
     pub fn is_active(self, meta: &Meta, now_ms: u64) -> bool {
         let mut times = meta.possible_offsets_ms().map(|offset_ms| now_ms.saturating_add_signed(offset_ms));
         times.any(|time_ms| (self.start_ms..self.end_ms).contains(&time_ms))
@@ -77,7 +75,6 @@ pub enum MaintenanceError {
 
 impl Settings {
     /// Maintenance that a member may have in any 30 days, ms.
-    #[must_use]
     pub const fn maintenance_quota_ms(&self) -> u64 {
         self.maintenance_minutes.saturating_mul(60_000)
     }
@@ -85,7 +82,6 @@ impl Settings {
 
 impl Member {
     /// The member's stored maintenance windows, in ascending order.
-    #[must_use]
     pub fn windows(&self) -> &[Window] {
         self.profile.owner().map_or(&[], |owner| &owner.windows)
     }
@@ -93,7 +89,6 @@ impl Member {
 
 impl State {
     /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
-    #[must_use]
     pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
         let (meta, windows) = (&self.meta, member.windows());
         !windows.is_empty()
@@ -129,20 +124,17 @@ fn earliest_clock_ms(meta: &Meta, now_ms: u64) -> u64 {
 }
 
 /// The time by which past windows leave the quota. A wrong time must not make the cluster forget them.
-#[must_use]
 pub fn quota_time_ms(meta: &Meta, now_ms: u64) -> u64 {
     now_ms.saturating_add_signed(meta.possible_offsets_ms().fold(0, i64::min))
 }
 
 /// The windows that still count towards the quota.
-#[must_use]
 pub fn counted(windows: &[Window], now_ms: u64) -> &[Window] {
     let first = windows.partition_point(|window| window.end_ms.saturating_add(MAINTENANCE_PERIOD_MS) <= now_ms);
     windows.get(first..).unwrap_or_default()
 }
 
 /// The length of the longest new window from `start_ms` on that the quota allows, ms.
-#[must_use]
 pub fn available_ms(windows: &[Window], start_ms: u64, quota_ms: u64) -> u64 {
     // The fullest period can be moved until it begins with a window, so only such periods need a check.
     let period_starts = windows.iter().map(|window| window.start_ms).chain([start_ms]);

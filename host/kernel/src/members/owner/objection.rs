@@ -7,15 +7,13 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{OwnerChange, OwnerData};
-use crate::base::id::{NodeId, RoundId};
 use crate::base::limits::{OBJECTION_CHARS, OBJECTION_PAUSE_MS, OPEN_OBJECTIONS};
-use crate::base::standing::Standing;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeSubject, ClusterEvent, Rejection, Reply};
-use crate::machine::state::{Effects, Meta, State};
 use crate::machine::texts::check_public_reason;
 use crate::members::Member;
 use crate::operator::operate::Decision;
+use crate::{
+    ChangeSubject, ClusterEvent, Effects, FeatureLevel, Meta, NodeId, Rejection, Reply, RoundId, Standing, State,
+};
 
 /// An objection. It changes no standing.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -105,13 +103,11 @@ crate::named_enum! {
 
 impl Objection {
     /// Its number among the objections of its member.
-    #[must_use]
     pub fn number(&self) -> u32 {
         self.contested.as_ref().map_or(1, |contested| contested.number)
     }
 
     /// The name of its state in the API: `open`, `accepted` or `rejected`.
-    #[must_use]
     pub const fn status(&self) -> ObjectionStatus {
         match &self.answer {
             None => ObjectionStatus::Open,
@@ -136,7 +132,6 @@ impl OwnerData {
 
 impl Member {
     /// The member's latest objection.
-    #[must_use]
     pub fn objection(&self) -> Option<&Objection> {
         self.profile.owner.as_ref()?.objection.as_ref()
     }
@@ -162,7 +157,6 @@ impl Member {
     }
 
     /// Whether the member's suspension, ban or probation comes from the decision that the objection contests.
-    #[must_use]
     pub fn is_restricted_by(&self, objection: &Objection) -> bool {
         self.is_restricted() && !self.is_superseded(objection)
     }
@@ -176,7 +170,6 @@ impl Member {
     }
 
     /// Whether the cluster would take an objection of the member's owner now.
-    #[must_use]
     pub fn may_object(&self, meta: &Meta) -> bool {
         let is_possible = meta.level >= FeatureLevel::THREE && self.retirement().is_none();
         is_possible && self.new_objection("any reason", meta, meta.stamp_ms).is_ok()

@@ -4,15 +4,11 @@ use super::maintenance::MaintenanceError;
 use super::objection::ObjectionError;
 use super::*;
 use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_CHARS, OPEN_OBJECTIONS};
-use crate::base::standing::Standing;
-use crate::machine::command::{Command, Leave, Operation};
-use crate::machine::settings::Settings;
-use crate::machine::state::Meta;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::round::guard;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::testing;
+use crate::{Command, Leave, Meta, Operation, Settings, Standing, testing};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;

@@ -6,7 +6,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::machine::settings::Settings;
+use crate::Settings;
 use crate::round::Presence;
 
 /// The hours that forecasts look ahead.
@@ -30,7 +30,6 @@ impl Prior {
     pub const MAX_MILLI: u64 = 1_000_000;
 
     /// The prior that the settings name.
-    #[must_use]
     pub const fn of(settings: &Settings) -> Self {
         Self { failures_milli: settings.prior_failures_milli, hours_milli: settings.prior_hours_milli }
     }
@@ -65,7 +64,6 @@ impl FailureRate {
     }
 
     /// The chances that a member that is up is down within each of [`HORIZON_HOURS`], in millionths.
-    #[must_use]
     pub fn chances(self, prior: Prior) -> [u32; 3] {
         const CERTAIN: u64 = 1 << 32;
         let one = u64::from(Self::ONE);

@@ -109,7 +109,6 @@ impl Past {
     }
 
     /// Number of hours in the last week at whose end the member was down, after it had been up.
-    #[must_use]
     pub fn failures_in_week(&self) -> u32 {
         let (mut failures, mut age_hours, mut is_down_next) = (0, 0, false);
         for (presence, hours) in self.presence.newest_first() {

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use super::{DAY_HOURS, HOUR_MS, MONTH_DAYS, Past, Prior, Uptime, WEEK_HOURS};
+use crate::State;
 use crate::base::limits::BLOCK_MEMBERS;
-use crate::machine::state::State;
 use crate::members::Member;
 
 crate::named_enum! {
@@ -21,7 +21,6 @@ crate::named_enum! {
 
 impl State {
     /// A member's past; `None` until the end of the hour in which it was first observed.
-    #[must_use]
     pub fn past(&self, member: &Member) -> Option<&Past> {
         let number = member.profile.number;
         let block = self.pasts.get(&(number.0 / BLOCK_MEMBERS))?;
@@ -30,7 +29,6 @@ impl State {
     }
 
     /// The starts of the periods of [`State::uptimes`], ms since 1970; `None` before the first round is counted.
-    #[must_use]
     pub fn uptime_starts_ms(&self) -> Option<[u64; 3]> {
         let calendar = self.meta.calendar.as_ref()?;
         let hours = [1, DAY_HOURS, MONTH_DAYS * DAY_HOURS + calendar.hours_today() as u64];
@@ -38,7 +36,6 @@ impl State {
     }
 
     /// A member's uptimes, up to the last settled round.
-    #[must_use]
     pub fn uptimes(&self, member: &Member) -> [Uptime; 3] {
         let (Some(calendar), Some(tally)) = (&self.meta.calendar, member.hot.tally) else { return Default::default() };
         let (current, _) = tally.total(calendar.rounds);
@@ -46,7 +43,6 @@ impl State {
     }
 
     /// The median uptimes of the members in the queue, in millionths; `None` if no member has one.
-    #[must_use]
     pub fn median_uptimes(&self) -> [Option<u32>; 3] {
         let mut columns: [Vec<u32>; 3] = Default::default();
         for (_, member) in self.queued() {
@@ -62,15 +58,11 @@ impl State {
     }
 
     /// Number of hours that the cluster must still observe before it makes forecasts.
-    #[must_use]
     pub fn hours_until_forecasts(&self) -> u32 {
         WEEK_HOURS.saturating_sub(self.meta.calendar.as_ref().map_or(0, |calendar| calendar.observed_hours))
     }
 
     /// The chances that a member goes down within 1, 6 and 24 hours, in millionths.
-    ///
-    /// # Errors
-    /// [`NoForecast`].
     pub fn forecast(&self, member: &Member) -> Result<[u32; 3], NoForecast> {
         if self.hours_until_forecasts() > 0 {
             return Err(NoForecast::FirstWeek);

@@ -1,9 +1,8 @@
 use super::*;
 use crate::base::random::Random;
-use crate::machine::command::{Command, Operation, RaiseLevel};
-use crate::machine::settings::Settings;
 use crate::members::Member;
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::{Command, Operation, RaiseLevel, Settings};
 
 /// A cluster of the members A, B and C, without policies.
 fn cluster(level: FeatureLevel) -> World {
@@ -155,6 +154,6 @@ fn the_stored_encoding_does_not_change() {
         world.settle(&down(&["A"]));
     }
     let rows = (&*world.state.pasts[&0], &world.state.meta.calendar, member(&world, "B").hot.tally);
-    let digest = crate::base::id::Digest::of(&minicbor::to_vec(rows).unwrap()).to_string();
+    let digest = crate::Digest::of(&minicbor::to_vec(rows).unwrap()).to_string();
     assert_eq!(&digest[7..23], "f314fd9510be949d");
 }

@@ -7,17 +7,14 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Decision;
-use crate::base::id::{RoundId, VersionRange};
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
-use crate::machine::command::SettingChange;
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::{ChangeLogEntry, ChangeSubject, Rejection, Reply};
-use crate::machine::settings::{SettingError, Settings};
-use crate::machine::state::{Effects, State};
+use crate::{
+    ChangeLogEntry, ChangeSubject, Effects, FeatureLevel, Rejection, Reply, RoundId, SettingChange, SettingError,
+    Settings, State, VersionRange,
+};
 
 impl State {
     /// The settings as they will be once all changes apply.
-    #[must_use]
     pub fn latest_settings(&self) -> Settings {
         let mut latest = self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).clone();
         if let Some((_, versions)) = &self.meta.versions_next {
@@ -27,9 +24,6 @@ impl State {
     }
 
     /// The latest settings with these changes.
-    ///
-    /// # Errors
-    /// Why the changes are invalid.
     pub fn settings_with(&self, changes: &[SettingChange]) -> Result<Settings, Rejection> {
         if changes.is_empty() || changes.len() > SETTING_CHANGES {
             return Err(Rejection::OutOfBounds { what: "settings".into(), min: 1, max: SETTING_CHANGES as u64 });
@@ -138,7 +132,6 @@ impl State {
     /// Whether a change of the config file changes the cluster's settings. From feature level 1 on, it does so only in
     /// a group of one super, and only if the stored file settings are from the same super. Otherwise the file's
     /// settings are only stored, so that later changes of the file apply.
-    #[must_use]
     pub fn follows_file(&self) -> bool {
         !self.has_level(FeatureLevel::ONE)
             || self.meta.file_owner.is_some() && self.meta.file_owner == self.only_super()
@@ -146,13 +139,11 @@ impl State {
 
     /// Settings that changed in a config file since it was last read. A setting that was removed returns to its
     /// default.
-    #[must_use]
     pub fn changed_file_settings(&self, file_settings: &[SettingChange]) -> Vec<SettingChange> {
         differences(&self.meta.file_settings, &normalize(file_settings))
     }
 
     /// The changes between two versions of a config file, without those that the cluster has made or scheduled.
-    #[must_use]
     pub fn edited_settings(&self, before: &[SettingChange], after: &[SettingChange]) -> Vec<SettingChange> {
         let coming = self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next);
         let mut changes = differences(&normalize(before), &normalize(after));

@@ -1,14 +1,13 @@
 use super::*;
-use crate::machine::command::{Command, Join, Leave, Operation, RaiseLevel};
-use crate::machine::features::FeatureLevel;
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::{Command, FeatureLevel, Join, Leave, Operation, RaiseLevel};
 
 /// A cluster of level 1 that has paid 10 points to each of five members in a round of 10 s.
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);
     world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
     for name in ["A", "B", "C", "D", "E"] {
-        let join = Join { ip: crate::machine::command::Ip::V4([10, 0, 0, 1]), ..world.join(name) };
+        let join = Join { ip: crate::Ip::V4([10, 0, 0, 1]), ..world.join(name) };
         world.apply(Command::Join(join));
     }
     world.settle(&SimulatedRound::default());

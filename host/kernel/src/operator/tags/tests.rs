@@ -1,9 +1,7 @@
 use super::*;
-use crate::machine::command::{AuthMethod, Command, OperateIf, SettingChange};
-use crate::machine::outcome::Outcome;
-use crate::machine::settings::Settings;
 use crate::policies::decide::Slot;
 use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::{AuthMethod, Command, OperateIf, Outcome, SettingChange, Settings};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);

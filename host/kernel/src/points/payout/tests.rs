@@ -2,9 +2,6 @@
 
 use super::*;
 use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE};
-use crate::base::id::Genesis;
-use crate::machine::command::{Command, Leave, Operation, Restore, Super};
-use crate::machine::features::FeatureLevel;
 use crate::members::owner::key::KeyError;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::operator::names::OperatorRole;
@@ -12,6 +9,7 @@ use crate::points::statement::StatementTree;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::ProofError;
 use crate::signed::tests::{id, signed};
+use crate::{Command, FeatureLevel, Genesis, Leave, Operation, Restore, Super};
 
 const OWNER: u8 = 50;
 

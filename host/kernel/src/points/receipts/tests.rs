@@ -1,12 +1,7 @@
 use super::*;
-use crate::base::id::RoundId;
-use crate::base::units::Points;
-use crate::machine::command::{Amount, Claim, Command, Compensation, Operation, Transfer};
-use crate::machine::outcome::Reply;
-use crate::machine::settings::Settings;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::testing;
+use crate::{Amount, Claim, Command, Compensation, Operation, Points, Reply, RoundId, Settings, Transfer, testing};
 
 const MINUTE: u64 = 60_000;
 

@@ -1,6 +1,6 @@
 use super::*;
+use crate::Operation;
 use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
-use crate::machine::command::Operation;
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{SimulatedRound, World, policy};
 use crate::signed::tests::{id, payload, sign, signed};

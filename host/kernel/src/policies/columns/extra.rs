@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::base::id::Seat;
+use crate::Seat;
 use crate::checks::result::CheckResult;
 use crate::policies::decide::presence;
 use crate::round::{Presence, Report, rtt_us};
@@ -105,7 +105,6 @@ fn observed_presence(report: &Report, seat: Seat, at: usize, has_answered: bool)
 }
 
 /// Whether an extra column of that name exists.
-#[must_use]
 pub fn is_extra(name: &str) -> bool {
     Extra::parse(name).is_some()
 }

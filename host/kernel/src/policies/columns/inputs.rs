@@ -8,15 +8,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::revert_members_not_up;
-use crate::base::id::Digest;
-use crate::machine::settings::Settings;
-use crate::machine::state::Mode;
 use crate::policies::decide::{
     Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,
     check_reward,
 };
 use crate::policies::encode_delta;
 use crate::settlement::guardrails::{check_delta, check_points, plain_delta};
+use crate::{Digest, Mode, Settings};
 
 /// The inputs of one policy, and the settings with which its answer is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,19 +34,16 @@ pub struct Inputs {
 
 impl Inputs {
     /// The inputs as a policy call.
-    #[must_use]
     pub fn call(&self) -> Call<'_> {
         Call { config: &self.config, round: &self.round, members: &self.members, memory: &self.memory }
     }
 
     /// SHA-256 of the inputs, as a settlement carries it.
-    #[must_use]
     pub fn digest(&self) -> Digest {
         self.call().digest(self.slot)
     }
 
     /// Calls a ban policy and checks its answer.
-    #[must_use]
     pub fn judge(&self, policy: &dyn Policy) -> Evaluation<Judgement> {
         let run = policy.judge(&self.call());
         let result = run.result.and_then(|judgement| {
@@ -67,7 +62,6 @@ impl Inputs {
 
     /// Calls a reward policy and checks its answer. In a suspect round, members that are not up get no points and keep
     /// their memory.
-    #[must_use]
     pub fn reward(&self, policy: &dyn Policy) -> Evaluation<Reward> {
         let run = policy.reward(&self.call());
         let result = run.result.and_then(|mut reward| {
@@ -87,9 +81,6 @@ impl Inputs {
     }
 
     /// Calls the policy of the slot and returns only its fault.
-    ///
-    /// # Errors
-    /// Its fault.
     pub fn check(&self, policy: &dyn Policy) -> Result<(), Fault> {
         match self.slot {
             Slot::Ban => self.judge(policy).result.map(|_| ()),
@@ -100,7 +91,6 @@ impl Inputs {
     }
 
     /// The same inputs reduced to these members, in the given order. Indices that do not exist are skipped.
-    #[must_use]
     pub fn select_rows(&self, rows: &[usize]) -> Self {
         let row_bytes = self.memory.len().checked_div(self.members.len()).unwrap_or_default();
         let memory = rows.iter().filter_map(|at| self.memory.get(at * row_bytes..(at + 1) * row_bytes));

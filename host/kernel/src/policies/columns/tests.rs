@@ -1,14 +1,12 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::base::id::{MemberNumber, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
 use crate::policies::decide::Tariff;
 use crate::policies::{Memory, PolicyRow, inflate_delta};
 use crate::round::fixture::{OPEN, node, partial_from, state};
 use crate::round::merge::merge;
 use crate::round::{Indexed, PartialReport, cause, fact};
+use crate::{MemberNumber, Points, RoundId, Standing};
 
 /// The inputs of a policy call, and their digest as the caller computes it.
 type RecordedCall = (RoundInput, Members, Vec<u8>, Digest);

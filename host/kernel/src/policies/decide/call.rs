@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::columns::hash_bytes;
 use super::{Column, Description, Members, Slot};
 use crate::base::hasher::Hasher;
-use crate::base::id::{Digest, RoundId};
+use crate::{Digest, RoundId};
 
 /// The round to decide, as policies see it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -66,7 +66,6 @@ pub struct Call<'a> {
 impl Call<'_> {
     /// SHA-256 of all inputs: slot, config, round record, columns and memory, in the order of the WIT. Integers are
     /// little endian, and each list follows its length (u64).
-    #[must_use]
     pub fn digest(&self, slot: Slot) -> Digest {
         let mut h = Hasher::default();
         h.update([slot as u8]);
@@ -89,7 +88,6 @@ impl Call<'_> {
 /// A small population on which every ban and reward policy runs before it may be staged. It contains all presence
 /// values, and all standings that members of the queue can have. A policy that cannot handle one of them therefore
 /// fails at admission, and not in a live round.
-#[must_use]
 pub fn sample(description: &Description) -> (RoundInput, Members, Vec<u8>) {
     let population = 15;
     let column = |f: &dyn Fn(u64) -> u64| (0..population).map(f).collect::<Vec<u64>>();

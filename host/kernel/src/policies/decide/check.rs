@@ -3,9 +3,6 @@
 use super::{Description, Fault, FaultKind, Judgement, Reward};
 
 /// Checks the shape of a reward decision: lengths, reason codes.
-///
-/// # Errors
-/// The fault to record instead.
 pub fn check_reward(reward: &Reward, population: usize, description: &Description) -> Result<(), Fault> {
     check_lengths(&[("points", reward.points.len()), ("reasons", reward.reasons.len())], population)?;
     check_memory_length(reward.memory.len(), population, description)?;
@@ -13,9 +10,6 @@ pub fn check_reward(reward: &Reward, population: usize, description: &Descriptio
 }
 
 /// Checks the shape of a ban decision: lengths, standing codes (a policy may not set probation), reason codes.
-///
-/// # Errors
-/// The fault to record instead.
 pub fn check_judgement(judgement: &Judgement, population: usize, description: &Description) -> Result<(), Fault> {
     check_lengths(
         &[

@@ -34,7 +34,6 @@ macro_rules! columns {
             }
 
             /// The same columns reduced to these members, in the given order. Indices that do not exist are skipped.
-            #[must_use]
             pub fn select(&self, rows: &[usize]) -> Self {
                 let extra = self.extra.iter();
                 let extra = extra.map(|c| Column { name: c.name.clone(), values: select(&c.values, rows) });
@@ -66,9 +65,8 @@ columns! {
     observers: u16,
     /// Number of rounds that the member has spent in the queue since it first joined.
     age: u32,
-    /// Codes of [`Standing`](crate::base::standing::Standing).
+    /// Codes of [`Standing`](crate::Standing).
     standing: u8,
-    /// Strikes.
     strikes: u16,
     /// Earned points that are not claimed.
     earned: u64,
@@ -84,19 +82,16 @@ columns! {
 
 impl Members {
     /// Length of the columns.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.presence.len()
     }
 
     /// Whether the queue is empty.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.presence.is_empty()
     }
 
     /// Size of all columns, bytes: the data that the component gets besides memory and config.
-    #[must_use]
     pub fn bytes(&self) -> usize {
         let extra = self.extra.iter().map(|column| column.name.len() + 8 * column.values.len());
         ROW_BYTES * self.len() + extra.sum::<usize>()

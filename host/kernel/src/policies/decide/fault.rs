@@ -58,7 +58,6 @@ crate::named_enum! {
 impl FaultKind {
     /// Whether the same inputs give the same fault on every machine. Several such faults within 10 rounds lead to a
     /// rollback. Faults of the time limit do so only if they occur in consecutive rounds.
-    #[must_use]
     pub const fn is_deterministic(self) -> bool {
         !matches!(self, Self::Deadline | Self::NotPrepared)
     }
@@ -81,7 +80,6 @@ impl Fault {
     pub const MESSAGE_BYTES: usize = 1_024;
 
     /// A fault with its message cut to the limit and control characters replaced.
-    #[must_use]
     pub fn new(kind: FaultKind, message: &str) -> Self {
         Self { kind, message: plain::shortened(message, Self::MESSAGE_BYTES) }
     }

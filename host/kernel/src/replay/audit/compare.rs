@@ -10,14 +10,12 @@ use alloc::vec::Vec;
 use core::fmt::{Debug, Display};
 
 use super::{Auditor, Difference, Stop};
-use crate::base::id::NodeId;
-use crate::machine::outcome::{ChangeLogEntry, LedgerLine, Move, MoveCause, Outcome, RoundRecord, RowWrite};
-use crate::machine::state::State;
 use crate::members::{Member, Profile};
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::points::statement::Statement;
 use crate::policies::decide::Slot;
+use crate::{ChangeLogEntry, LedgerLine, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
 
 pub(super) type Compared = Result<(), Box<Difference>>;
 
@@ -68,9 +66,6 @@ impl StoredRows {
 
 impl Auditor {
     /// Compares the rows that history has for the last command with the outcome of that command.
-    ///
-    /// # Errors
-    /// [`Stop::Difference`].
     pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
         let (recorded, derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
         rows(&recorded, &derived, &self.state).map_err(|found| self.here(found))
@@ -78,9 +73,6 @@ impl Auditor {
 
     /// Compares the stored rows of a payout with its derived summary. The state has that summary permanently, so this also
     /// covers payouts that history no longer has.
-    ///
-    /// # Errors
-    /// [`Stop::Difference`].
     pub fn compare_payout(&self, derived: &Payout, rows: &[PayoutRow]) -> Result<(), Stop> {
         let subject = |part: &str| format!("{part} of the payout {}", derived.name);
         let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
@@ -91,9 +83,6 @@ impl Auditor {
     }
 
     /// Compares a state that the cluster stored after the last command with the derived one.
-    ///
-    /// # Errors
-    /// [`Stop::Difference`].
     pub fn compare_state(&self, stored: &State) -> Result<(), Stop> {
         states(stored, &self.state).map_err(|mut found| {
             found.subject = format!("stored state, {}", found.subject);

@@ -12,10 +12,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{Auditor, Policies, Stop, compare};
-use crate::base::id::{ClusterId, LogIndex, NodeId, RoundId};
-use crate::machine::command::Command;
-use crate::machine::state::State;
 use crate::points::statement::{SignedStatement, Statement, StatementTree};
+use crate::{ClusterId, Command, LogIndex, NodeId, RoundId, State};
 
 /// Number of its latest statements that a validator offers, so that a slower validator can still complete a quorum.
 pub const OPEN_STATEMENTS: usize = 8;
@@ -85,19 +83,16 @@ impl Cosigner {
     }
 
     /// The derived state.
-    #[must_use]
     pub const fn state(&self) -> &State {
         self.auditor.state()
     }
 
     /// The first round that this validator checks.
-    #[must_use]
     pub fn first_round(&self) -> RoundId {
         self.auditor.trusted_until.next()
     }
 
     /// The checkpoint. Store it before signing [`Cosigner::statements`].
-    #[must_use]
     pub const fn checkpoint(&self) -> Option<&Checkpoint> {
         self.checkpoint.as_ref()
     }
@@ -108,9 +103,6 @@ impl Cosigner {
     }
 
     /// See [`Auditor::announce`].
-    ///
-    /// # Errors
-    /// [`Stop::Difference`].
     pub fn announce(&mut self, index: LogIndex, command: &Command) -> Result<(), Stop> {
         self.auditor.announce(index, command)
     }

@@ -9,16 +9,11 @@ use alloc::vec::Vec;
 
 use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
-use crate::base::id::{Digest, NodeId, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::BasisPoints;
-use crate::machine::command::{Answer, Settle, SlotDecision};
-use crate::machine::features::FeatureLevel;
-use crate::machine::state::State;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{FaultKind, Policy, Slot};
 use crate::policies::inflate_delta;
 use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, cause, fact, merge};
+use crate::{Answer, BasisPoints, Digest, FeatureLevel, NodeId, RoundId, Settle, SlotDecision, Standing, State};
 
 /// The part of the state after a settlement that the partial reports of later rounds refer to.
 #[derive(Clone, Debug)]

@@ -4,10 +4,7 @@ use ed25519_dalek::Signer as _;
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
-use crate::base::id::{Genesis, ProtocolVersion, Signature};
-use crate::base::standing::Standing;
 use crate::machine::command::*;
-use crate::machine::settings::Settings;
 use crate::points::statement::{SealStatement, SignedStatement};
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Fault, FaultKind, presence};
@@ -18,6 +15,7 @@ use crate::round::{OpenRound, PartialReport, Report, SeatRow, cause};
 use crate::scripts::world::node;
 use crate::signed::tests::{id, signed};
 use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::{Genesis, ProtocolVersion, Settings, Signature, Standing};
 
 mod cluster;
 mod payouts;

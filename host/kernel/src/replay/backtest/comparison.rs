@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
 use super::{MemberScore, Score};
-use crate::base::id::NodeId;
+use crate::NodeId;
 
 crate::named_enum! {
     /// The most important difference for a member.
@@ -27,7 +27,6 @@ crate::named_enum! {
 /// A member with different results. A result is empty if the member never joined in that trial.
 #[derive(Clone, Debug)]
 pub struct ChangedMember<'a> {
-    /// Its key.
     pub node: NodeId,
     /// The most important difference.
     pub change: Change,
@@ -39,7 +38,6 @@ pub struct ChangedMember<'a> {
 
 impl ChangedMember<'_> {
     /// Display name; may be empty.
-    #[must_use]
     pub fn name(&self) -> &str {
         if self.baseline.name.is_empty() { &self.candidate.name } else { &self.baseline.name }
     }
@@ -62,7 +60,6 @@ pub struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     /// Compares two scores; `None` if they cover different rounds.
-    #[must_use]
     pub fn of(candidate: &'a Score, baseline: &'a Score) -> Option<Self> {
         let mut this = (candidate.rounds == baseline.rounds).then(Self::default)?;
         let only_in_baseline = baseline.members().filter(|(node, _)| candidate.member(node).is_none());

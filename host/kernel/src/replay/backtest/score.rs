@@ -4,15 +4,11 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::id::{MemberNumber, NodeId, RoundId};
-use crate::base::standing::Standing;
-use crate::base::units::Points;
-use crate::machine::outcome::{Move, Outcome, RoundRecord, RowWrite};
-use crate::machine::state::State;
 use crate::members::Member;
 use crate::policies::decide::Fault;
 use crate::replay::simulation::record;
 use crate::round::Presence;
+use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, RowWrite, Standing, State};
 
 /// Maximum number of samples: about one for each pixel of a plot.
 const MAX_SAMPLES: u64 = 1_000;
@@ -53,7 +49,6 @@ pub struct Exclusions {
 
 impl Exclusions {
     /// Exclusions after which the member was not observed for long enough.
-    #[must_use]
     pub const fn unknown(&self) -> u64 {
         self.total - self.back_soon - self.back_later - self.never_back
     }
@@ -107,7 +102,6 @@ enum Awaited {
 
 impl MemberScore {
     /// Whether the member may have been excluded for longer than `excluded_ms`.
-    #[must_use]
     pub const fn is_exclusion_partly_unknown(&self) -> bool {
         self.unseen_ms > 0 || self.unseen_suspended_ms > 0
     }
@@ -190,7 +184,6 @@ pub struct Score {
 
 impl Score {
     /// An empty score for a trial of `rounds` rounds.
-    #[must_use]
     pub fn new(rounds: u64, soon_ms: u64) -> Self {
         Self { soon_ms, rounds_per_sample: rounds.div_ceil(MAX_SAMPLES).max(1), ..Self::default() }
     }
@@ -201,19 +194,16 @@ impl Score {
     }
 
     /// One member; `None` if the trial never had it.
-    #[must_use]
     pub fn member(&self, node: &NodeId) -> Option<&MemberScore> {
         self.rows.get(*self.row_of_key.get(node)? as usize)
     }
 
     /// The number of members that were excluded at some time.
-    #[must_use]
     pub fn excluded_members(&self) -> u64 {
         self.rows.iter().filter(|row| row.first_exclusion.is_some()).count() as u64
     }
 
     /// The sum of all members.
-    #[must_use]
     pub fn total(&self) -> MemberScore {
         let mut total = MemberScore::default();
         for row in &self.rows {

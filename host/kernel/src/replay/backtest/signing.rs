@@ -5,14 +5,11 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::id::{Digest, LogIndex, NodeId};
-use crate::machine::command::Command;
-use crate::machine::outcome::RowWrite;
-use crate::machine::state::State;
 use crate::policies::decide::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
 use crate::records::review::{Review, judge, verdicts};
+use crate::{Command, Digest, LogIndex, NodeId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
 const MAX_EXAMPLES: usize = 1_000;
@@ -40,9 +37,6 @@ impl PastBatch {
     }
 
     /// The verdicts of a policy, as a validator derives them.
-    ///
-    /// # Errors
-    /// A fault that depends on this machine.
     pub fn judge(&self, policy: &dyn Policy, config: &str) -> Result<Vec<Verdict>, Fault> {
         let records = self.contents.reviewed(&self.batch);
         let codes = judge(policy, &Review { config, context: self.batch.context(), records: &records }).0?;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::base::units::Points;
+use crate::Points;
 use crate::policies::decide::{Policy, Slot, flag};
 use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, node, policy};

@@ -8,16 +8,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::Score;
-use crate::base::id::{ClusterId, Digest, Genesis, LogIndex, NodeId, ProtocolVersion, RoundId, Seat, Term};
-use crate::machine::command::{Command, CreateCluster, Ip, Join, Operation, RaiseLevel, StartTerm, Super};
-use crate::machine::features::FeatureLevel;
-use crate::machine::outcome::ClusterEvent;
-use crate::machine::settings::Settings;
-use crate::machine::state::{Effects, Mode, State};
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Slot, presence};
 use crate::replay::simulation::{Decide, Rules};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
+use crate::{
+    ClusterEvent, ClusterId, Command, CreateCluster, Digest, Effects, FeatureLevel, Genesis, Ip, Join, LogIndex, Mode,
+    NodeId, Operation, ProtocolVersion, RaiseLevel, RoundId, Seat, Settings, StartTerm, State, Super, Term,
+};
 
 const SUPER: NodeId = NodeId([0xff; 32]);
 
@@ -43,14 +41,12 @@ pub struct TraceRound {
 
 impl Trace {
     /// The name of a member of a trial on this trace.
-    #[must_use]
     pub fn name(&self, node: &NodeId) -> &str {
         self.names.get(position(node)).map_or("", String::as_str)
     }
 
     /// The default settings for this trace. Joins have no limits, because the traced network admitted all its nodes.
     /// The guardrails count moves over the same time as by default: 360 hourly rounds would hold nearly every move.
-    #[must_use]
     pub fn settings(&self) -> Settings {
         let nodes = self.names.len().max(1) as u64;
         let default = Settings::default();

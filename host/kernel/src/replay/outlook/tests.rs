@@ -1,11 +1,10 @@
 use super::*;
-use crate::machine::command::Command;
-use crate::machine::settings::Settings;
 use crate::members::owner::maintenance::Window;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
 use crate::round::cause;
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::{Command, Settings};
 
 /// Counts all misses outside of maintenance in its memory. It warns at 2, suspends at 3 and bans at `ban`.
 struct Counter {
@@ -148,7 +147,7 @@ fn a_held_move_is_foreseen_and_has_no_countdown() {
     );
     assert_eq!(
         warning_of_second_failure(Settings { moves_min: 1, moves_rounds: 3, ..Settings::default() }),
-        "the node is missing; if it stays away it is banned in about 60 s; an operator can allow this earlier"
+        "the node is missing; if it stays away it is banned in about 1 min; an operator can allow this earlier"
     );
 }
 

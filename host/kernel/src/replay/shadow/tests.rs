@@ -1,10 +1,6 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::machine::command::SettingChange;
-use crate::machine::command::{Leave, RaiseLevel};
-use crate::machine::features::FeatureLevel;
-use crate::machine::settings::Settings;
 use crate::members::owner::OwnerAction;
 use crate::policies::ShadowRun;
 use crate::policies::columns::DecisionInputs;
@@ -12,6 +8,7 @@ use crate::policies::decide::Policy;
 use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
 use crate::testing::{self, NativePolicy};
+use crate::{FeatureLevel, Leave, RaiseLevel, SettingChange, Settings};
 
 /// A cluster whose log a shadow follows.
 struct ShadowedCluster {

@@ -3,7 +3,7 @@ use alloc::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::id::Signature;
+use crate::Signature;
 use crate::base::limits::SEATS;
 use crate::round::fixture::{OPEN, node, partial, partial_from, presence_letters, requeue, row, sign, state};
 

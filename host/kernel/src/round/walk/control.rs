@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use super::draw::Draw;
 use super::{ObservedMember, PingOut, PingState, ScheduledPing, Walk};
-use crate::base::id::NodeId;
+use crate::NodeId;
 
 /// When a member is silent, control pings raise the number of other members that are pinged at that time to this value.
 const CONTROL_PINGS: usize = 8;
@@ -50,7 +50,6 @@ pub(super) enum Silence {
 
 impl Walk {
     /// Whether nearly all expected followers (more than two thirds) were silent. Call this when the walk is over.
-    #[must_use]
     pub fn lost_followers(&self) -> bool {
         let answered = |member: &ObservedMember| {
             let mut pings = member.pings.iter().filter_map(|index| self.schedule.get(*index as usize));

@@ -3,10 +3,10 @@
 use alloc::string::String;
 
 use super::{PingState, Walk};
-use crate::base::id::{NodeId, ProtocolVersion, RoundId, Term};
 use crate::base::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
 use crate::members::is_printable;
 use crate::round::fact;
+use crate::{NodeId, ProtocolVersion, RoundId, Term};
 
 crate::named_enum! {
     /// The effect of a message from a member.

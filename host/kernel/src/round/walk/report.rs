@@ -5,10 +5,9 @@ use alloc::vec::Vec;
 
 use super::control::Silence;
 use super::{Carry, PingState, ScheduledPing, Walk};
-use crate::base::id::NodeId;
 use crate::base::limits::REPORT_ADDRESSES;
-use crate::machine::features::FeatureLevel;
 use crate::round::{Bits, Indexed, PartialReport, fact, rtt_code};
+use crate::{FeatureLevel, NodeId};
 
 impl Walk {
     /// Builds the partial report. Call this when the walk is over: pings that have no result yet are reported as void.
@@ -100,7 +99,6 @@ impl Walk {
     }
 
     /// Takes the data that arrived after [`Walk::build_partial`]. Pass it to the next walk.
-    #[must_use]
     pub fn carry(&mut self) -> Carry {
         core::mem::take(&mut self.carry)
     }

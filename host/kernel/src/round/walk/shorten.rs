@@ -1,7 +1,7 @@
 //! Ends a running walk sooner when the interval becomes shorter.
 
 use super::{PingState, Timing, Walk};
-use crate::machine::state::State;
+use crate::State;
 
 /// Maximum time for an answer in a shortened walk, µs, unless the new timeout is longer.
 pub const SHORTENED_TIMEOUT_US: u64 = 2_000_000;
@@ -9,7 +9,6 @@ pub const SHORTENED_TIMEOUT_US: u64 = 2_000_000;
 impl Timing {
     /// The durations that apply to open rounds: from the active settings, or from the scheduled ones if their
     /// interval is shorter.
-    #[must_use]
     pub fn shortest(state: &State) -> Self {
         let next = state.meta.settings_next.as_ref().map(|(_, next)| next);
         let shorter = next.filter(|next| next.interval_ms < state.meta.settings.interval_ms);
@@ -17,7 +16,6 @@ impl Timing {
     }
 
     /// Maximum duration of a round from now on, µs, even if it was opened with a longer interval.
-    #[must_use]
     pub fn longest_us(&self) -> u64 {
         let answer_us = self.timeout_us.max(SHORTENED_TIMEOUT_US);
         self.interval_us.saturating_add(answer_us).saturating_add(self.timeout_us)

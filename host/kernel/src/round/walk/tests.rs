@@ -2,9 +2,9 @@ use proptest::prelude::*;
 
 use super::report::combine_pings;
 use super::*;
-use crate::base::id::{ProtocolVersion, RoundId, Term};
 use crate::base::limits::UNSOLICITED_MESSAGES;
 use crate::round::{Indexed, PartialReport, draw, fact};
+use crate::{ProtocolVersion, RoundId, Term};
 
 const INTERVAL_US: u64 = 1_000_000;
 const TIMEOUT_US: u64 = 250_000;

@@ -8,14 +8,12 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::base::standing::Standing;
-use crate::machine::features::FeatureLevel;
-use crate::machine::state::{Effects, State};
 use crate::members::Member;
 use crate::policies::decide::Slot;
 use crate::round::{Presence, Report};
 use crate::settlement::guardrails::{self, Ruling};
 use crate::settlement::settle::{Settlement, apply_memory_change};
+use crate::{Effects, FeatureLevel, Standing, State};
 
 impl State {
     /// Whether the ban policy is called for the report of the next round. In a suspect round it is called only if a
@@ -72,12 +70,11 @@ fn is_suspended_and_up(member: &Member, presence: Presence) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::Command;
-    use crate::machine::settings::Settings;
     use crate::policies::columns::DecisionInputs;
     use crate::policies::decide::presence;
     use crate::round::cause;
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::{Command, Settings};
 
     #[test]
     fn the_ban_policy_sees_only_the_answers_of_a_suspect_round_and_only_if_a_suspended_member_answered() {

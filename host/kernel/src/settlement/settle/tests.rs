@@ -1,12 +1,9 @@
 use super::*;
-use crate::base::id::Seat;
-use crate::base::standing::Standing;
-use crate::machine::command::{BanColumns, Command, Operation, RewardColumns};
-use crate::machine::settings::Settings;
 use crate::policies::decide::Tariff;
 use crate::policies::encode_delta;
 use crate::round::{Indexed, cause};
 use crate::scripts::world::{SimulatedRound, World, node};
+use crate::{BanColumns, Command, Operation, RewardColumns, Seat, Settings, Standing};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);

@@ -1,10 +1,8 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::machine::command::{Operation, Super};
-use crate::machine::settings::Settings;
 use crate::scripts::world::{World, node};
-use crate::testing;
+use crate::{Operation, Settings, Super, testing};
 
 const UNKNOWN: Result<Reply, Rejection> = Err(Rejection::Permit(PermitError::Unknown));
 

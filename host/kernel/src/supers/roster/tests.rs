@@ -1,14 +1,10 @@
 use alloc::vec;
 
 use super::*;
-use crate::base::id::NodeId;
-use crate::machine::command::Command;
-use crate::machine::outcome::Outcome;
-use crate::machine::settings::Settings;
 use crate::members::ABSENCE_COUNTED;
 use crate::round::{OpenRound, SeatReport, fact};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
-use crate::testing;
+use crate::{Command, NodeId, Outcome, Settings, testing};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);
@@ -183,7 +179,7 @@ fn a_member_that_returns_to_the_queue_has_not_been_pinged_yet() {
     world.settle(&SimulatedRound::default());
     let now_ms = world.now_ms;
     assert_ne!(world.state.members[&node("A")].hot.last_pinged_by, 0);
-    world.apply(Command::Leave(crate::machine::command::Leave { node: node("A"), now_ms }));
+    world.apply(Command::Leave(crate::Leave { node: node("A"), now_ms }));
     world.settle(&SimulatedRound::default());
     let join = world.join("A");
     world.apply(Command::Join(join));

@@ -1,9 +1,7 @@
 //! Tests a config file that names a policy without approvals.
 
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
-use kernel::base::id::LogIndex;
-use kernel::machine::command::Operation;
-use kernel::machine::features::FeatureLevel;
+use kernel::{FeatureLevel, LogIndex, Operation};
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Tests the replacement of a running follower's key.
 
+use kernel::FeatureLevel;
 use kernel::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
-use kernel::machine::features::FeatureLevel;
 
 use super::statements::{Auditing, backup};
 use super::*;

@@ -1,7 +1,7 @@
 //! Tests how a follower learns of active, scheduled and cancelled policies.
 
 use follower::FollowerPart;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use rest::bus::Subscription;
 use serde_json::Value;
 

@@ -2,16 +2,13 @@
 
 use config::Storage;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::base::id::LogIndex;
-use kernel::machine::command::{Answer, Entry, Operation, SettingChange};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::RowWrite;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::PayoutRow;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::Policy;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
+use kernel::{Answer, Entry, FeatureLevel, LogIndex, Operation, RowWrite, SettingChange};
 use net::dial::Dialer;
 use net::known_peers::KnownPeers;
 use store::{Backup, Disk, SpoolLocation, Store};

@@ -4,7 +4,7 @@ use api::payload::{ApprovalPayload, ApproversPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::json::canonical;
-use kernel::base::id::Digest;
+use kernel::Digest;
 use serde_json::{Value, json};
 
 use super::owner_keys::check_misuse;

@@ -106,7 +106,7 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
         new.read("/v1/policies").await["slots"]["ban"]["active"]["digest"],
         old.read("/v1/policies").await["slots"]["ban"]["active"]["digest"]
     );
-    assert_eq!(new.group.read(kernel::machine::state::State::sum), 0);
+    assert_eq!(new.group.read(kernel::State::sum), 0);
     let members = new.operate("GET", "/v1/cluster/members", &json!({})).await.json();
     let members = members["members"].as_array().unwrap();
     assert_eq!((members.len(), &members[0]["state"], &members[0]["leader"]), (1, &json!("voter"), &json!(true)));
@@ -124,7 +124,7 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     // The new cluster settles rounds.
     let next = new.settle(&[]).await;
     assert_eq!(next.0, restored.round.0 + 1);
-    assert_eq!(new.group.read(kernel::machine::state::State::sum), 0);
+    assert_eq!(new.group.read(kernel::State::sum), 0);
 }
 
 #[tokio::test]

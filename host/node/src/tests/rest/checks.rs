@@ -2,15 +2,14 @@
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::base::id::{RoundId, Seat};
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Service;
-use kernel::machine::command::{Command, Join, Operation};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::{Bits, Presence, fact, guard};
+use kernel::{Command, Join, Operation, RoundId, Seat};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 

@@ -97,10 +97,9 @@ async fn invalid_expiries_are_reported_in_hours_and_minutes() {
     let now_ms = rig.group.now_ms();
     expired["expires_ms"] = json!(now_ms - 3 * 3_600_000 - 30_000);
     too_late["expires_ms"] = json!(now_ms + SIGNED_EXPIRY_MS + 5 * 3_600_000 + 30_000);
-    for (claim, code, detail) in [
-        (expired, "expired", "it expired 3 h 0 min ago"),
-        (too_late, "expires_too_late", "it expires 5 h 0 min too late"),
-    ] {
+    for (claim, code, detail) in
+        [(expired, "expired", "it expired 3 h ago"), (too_late, "expires_too_late", "it expires 5 h too late")]
+    {
         let refused = send(&rig, &signed_claim(1, &claim)).await;
         assert_eq!(refused.code(), code);
         assert!(refused.json()["detail"].as_str().unwrap().starts_with(detail), "{}", refused.text);

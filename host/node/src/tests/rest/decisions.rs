@@ -1,6 +1,6 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::base::standing::Standing;
+use kernel::Standing;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, TOKEN, key};

@@ -1,7 +1,7 @@
 //! What previews and the change log say about a change, and the filters of that log.
 
 use config::builtin;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use kernel::operator::names::OperatorRole;
 use serde_json::{Value, json};
 

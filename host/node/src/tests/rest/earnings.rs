@@ -2,8 +2,7 @@
 
 use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload};
 use api::text::format_utc;
-use kernel::machine::command::{Command, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
+use kernel::{Command, FeatureLevel, RaiseLevel};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 

@@ -1,6 +1,5 @@
-use kernel::base::id::RoundId;
-use kernel::machine::command::{Command, Leave, Operation};
 use kernel::round::fact;
+use kernel::{Command, Leave, Operation, RoundId};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 

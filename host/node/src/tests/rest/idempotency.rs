@@ -5,9 +5,7 @@ use std::task::Poll;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::base::standing::Standing;
-use kernel::machine::command::{Command, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
+use kernel::{Command, FeatureLevel, RaiseLevel, Standing};
 use serde_json::{Value, json};
 
 use super::cluster::{MEMBERS, promote};

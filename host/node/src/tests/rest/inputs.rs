@@ -2,7 +2,7 @@
 
 use api::view::{InputsView, RowAnswer};
 use axum::http::StatusCode;
-use kernel::base::id::RoundId;
+use kernel::RoundId;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, key};

@@ -1,7 +1,6 @@
-use kernel::base::id::Digest;
-use kernel::machine::outcome::Rejection;
 use kernel::members::admission::AdmissionError;
 use kernel::operator::names::OperatorRole;
+use kernel::{Digest, Rejection};
 use serde_json::{Value, json};
 
 use super::rig::{Rig, id};

@@ -1,7 +1,7 @@
 //! The pages and ends of lists, and the filters and orders of the list of nodes.
 
 use config::Role;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use kernel::records::validators::Validator;
 use net::announce;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-use kernel::machine::command::{Command, Leave};
+use kernel::{Command, Leave};
 use serde_json::json;
 
 use super::rig::{Rig, key};

@@ -1,6 +1,6 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::operator::names::OperatorRole;
 use serde_json::{Value, json};
 

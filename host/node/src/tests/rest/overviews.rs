@@ -2,7 +2,7 @@
 
 use api::payload::{MaintenancePayload, ObjectionPayload, OwnerPayload, RetirementPayload};
 use axum::http::StatusCode;
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, column, id, key};

@@ -5,8 +5,7 @@ use api::payload::{
     ClaimPayload, KeyReplacementPayload, MaintenancePayload, OwnerPayload, Payload, RetirementPayload, TransferPayload,
 };
 use kernel::base::limits::SIGNED_EXPIRY_MS;
-use kernel::machine::command::{Command, Transfer};
-use kernel::machine::outcome::Rejection;
+use kernel::{Command, Rejection, Transfer};
 use serde_json::{Value, json};
 
 use super::rig::{Rig, id, key, sign};

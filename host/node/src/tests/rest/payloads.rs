@@ -6,12 +6,11 @@ use api::payload::{
     RetirementPayload, TransferPayload,
 };
 use api::view::to_json;
-use kernel::base::id::{ClusterId, Digest, Genesis};
-use kernel::machine::command::{Amount, Command};
 use kernel::members::owner::OwnerAction;
 use kernel::policies::approval::{Approver, Approvers};
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
+use kernel::{Amount, ClusterId, Command, Digest, Genesis};
 use test_support::openapi::{check_value, schema};
 
 use super::rig::{id, key, sign};

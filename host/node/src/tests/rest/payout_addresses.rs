@@ -2,7 +2,7 @@
 
 use api::events::EventKind;
 use api::payload::{OwnerPayload, PayoutAddressPayload};
-use kernel::machine::command::Operation;
+use kernel::Operation;
 use serde_json::{Value, json};
 
 use super::owner_keys::check_misuse;

@@ -13,16 +13,14 @@ use config::Role;
 use follower::FollowerPart;
 use follower::role::FollowerView;
 use http_body_util::BodyExt as _;
-use kernel::base::id::{Digest, NodeId, RoundId};
-use kernel::machine::command::{AuthMethod, Command, Ip, Join, Operate, Operation};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::{ClusterEvent, Rejection, Reply};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::operator::names::OperatorRole;
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::{Presence, Report};
 use kernel::testing::{self, NativePolicy, PolicyUpload};
+use kernel::{
+    AuthMethod, ClusterEvent, Command, Digest, FeatureLevel, Ip, Join, NodeId, Operate, Operation, Rejection, Reply,
+    RoundId, Settings, State,
+};
 use net::announce::AnnouncedNodes;
 use net::dial::Dialer;
 use net::keys::NodeKey;

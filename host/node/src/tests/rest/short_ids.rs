@@ -1,5 +1,5 @@
 use axum::http::StatusCode;
-use kernel::machine::command::{Command, Join};
+use kernel::{Command, Join};
 use serde_json::json;
 
 use super::rig::{Rig, id, key};

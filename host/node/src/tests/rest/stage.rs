@@ -110,8 +110,7 @@ async fn an_invalid_component_is_rejected_before_it_reaches_the_cluster() {
 
 #[tokio::test]
 async fn a_policy_that_too_few_supers_can_run_is_rejected_with_their_names() {
-    use kernel::base::id::Seat;
-    use kernel::machine::command::{Command, Unready};
+    use kernel::{Command, Seat, Unready};
     let rig = Rig::new().await.with_followers(1).await;
     let digest = staged(&rig, "{}").await["digest"].clone();
     let policy = digest.as_str().unwrap().parse().unwrap();

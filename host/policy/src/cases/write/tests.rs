@@ -1,4 +1,4 @@
-use kernel::base::id::Digest;
+use kernel::Digest;
 use kernel::policies::decide::{Column, Description, Members, RoundInput, Slot};
 use proptest::prelude::{Strategy, any};
 use proptest::{prop_assert_eq, proptest};

@@ -10,7 +10,7 @@ fn refused(error: ChangeError) -> (RefusalCode, String) {
     }
 }
 
-fn find_member(node: &Node, key: kernel::base::id::NodeId) -> Member {
+fn find_member(node: &Node, key: kernel::NodeId) -> Member {
     node.group.members().unwrap().into_iter().find(|member| member.key == key).unwrap()
 }
 
@@ -48,7 +48,7 @@ async fn wait_until_addresses_are_known(nodes: &[Node]) {
     for node in nodes {
         let mut applied = node.group.applied();
         let known = || {
-            let seats = |state: &kernel::machine::state::State| {
+            let seats = |state: &kernel::State| {
                 state.meta.seats.iter().map(|row| row.holder.address.clone()).collect::<Vec<_>>()
             };
             let mut known = node.group.read(seats);

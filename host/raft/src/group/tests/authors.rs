@@ -1,11 +1,8 @@
 //! The leader records which super has proposed a command or a change of the group.
 
 use kernel::base::cbor::Codec as _;
-use kernel::base::id::{Digest, NodeId};
-use kernel::machine::command::{AuthMethod, Author, Command, Operate, Operation, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::ClusterEvent;
 use kernel::operator::names::OperatorRole;
+use kernel::{AuthMethod, Author, ClusterEvent, Command, Digest, FeatureLevel, NodeId, Operate, Operation, RaiseLevel};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::Instant;
 use wire::raft::{ChangeRequest, MembershipChange};

@@ -2,8 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kernel::machine::command::{Command, RaiseLevel};
-use kernel::machine::features::FeatureLevel;
+use kernel::{Command, FeatureLevel, RaiseLevel};
 use tokio::time::Instant;
 
 use super::*;

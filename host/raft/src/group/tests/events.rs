@@ -1,7 +1,6 @@
 //! Tests which events each super reports.
 
-use kernel::machine::command::{AuthMethod, Command, Operate, Operation};
-use kernel::machine::outcome::ClusterEvent;
+use kernel::{AuthMethod, ClusterEvent, Command, Operate, Operation};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 

@@ -23,12 +23,9 @@ async fn commands_on_any_super_reach_all() {
 #[tokio::test(start_paused = true)]
 async fn commands_that_only_the_leader_may_propose_are_not_forwarded() {
     let (_network, nodes) = group(2).await;
-    let start_term =
-        kernel::machine::command::StartTerm { term: kernel::base::id::Term(99), leader: key(1), now_ms: 1 };
-    let answer = tokio::time::timeout(
-        Duration::from_secs(60),
-        nodes[1].group.propose(kernel::machine::command::Command::StartTerm(start_term)),
-    );
+    let start_term = kernel::StartTerm { term: kernel::Term(99), leader: key(1), now_ms: 1 };
+    let answer =
+        tokio::time::timeout(Duration::from_secs(60), nodes[1].group.propose(kernel::Command::StartTerm(start_term)));
     assert_eq!(answer.await.unwrap(), Err(GroupError::NoLeader));
     assert!(nodes[0].group.read(|state| state.meta.term.0) < 99);
 }

@@ -1,6 +1,6 @@
 //! The log stays within its size limit.
 
-use kernel::machine::command::Command;
+use kernel::Command;
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::*;

@@ -1,9 +1,6 @@
 //! A group of one.
 
-use kernel::base::id::{LogIndex, Term};
-use kernel::machine::command::{CreateCluster, Entry, Super};
-use kernel::machine::settings::Settings;
-use kernel::testing;
+use kernel::{CreateCluster, Entry, LogIndex, Settings, Super, Term, testing};
 
 use super::*;
 
@@ -100,7 +97,7 @@ async fn a_state_of_a_release_without_a_log_is_continued() {
     let setup = SuperSetup::new(0);
     {
         let store = store::Store::open(&setup.state, 64 << 20).unwrap();
-        let mut state = kernel::machine::state::State::default();
+        let mut state = kernel::State::default();
         let founder = Super { node: key(0), name: "super-0".into(), address: setup.address() };
         let creation = CreateCluster { founder, ..testing::creation(key(0), Settings::default(), 5) };
         let commands = [testing::create(creation), testing::start_term(7, key(0), 6), join(0), join(1)];

@@ -8,10 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kernel::base::id::{ClusterId, NodeId};
-use kernel::machine::command::{Command, CreateCluster, Super};
-use kernel::machine::settings::Settings;
-use kernel::testing;
+use kernel::{ClusterId, Command, CreateCluster, NodeId, Settings, Super, testing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex,

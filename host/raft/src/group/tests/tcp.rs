@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use rig::TestConnection;
 use store::{Disk, Replica, SpoolLocation};
 use tempfile::TempDir;
@@ -157,10 +157,10 @@ async fn three_supers_over_sockets_lose_nothing_when_the_leader_is_killed() {
     // The killed super has every acknowledged command on its own disk, also those after its last checkpoint.
     let log =
         store::LogFile::open(&Disk::file(folders[0].path().join("log.redb"))).unwrap().0.read(0, u64::MAX, usize::MAX);
-    let mut state = kernel::machine::state::State::default();
+    let mut state = kernel::State::default();
     for entry in log.unwrap() {
         if let store::Payload::Command(command) = &entry.payload {
-            let _outcome = state.apply(kernel::base::id::LogIndex(entry.place.index), command);
+            let _outcome = state.apply(kernel::LogIndex(entry.place.index), command);
         }
     }
     assert!(state.members.len() >= 200);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::machine::settings::Settings;
+use kernel::Settings;
 use kernel::members::reliability::{FailureRate, Prior};
 
 use super::Case;

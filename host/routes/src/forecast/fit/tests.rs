@@ -1,5 +1,5 @@
+use kernel::Settings;
 use kernel::base::random::Random;
-use kernel::machine::settings::Settings;
 
 use super::*;
 

@@ -1,7 +1,6 @@
-use kernel::base::id::{Digest, Seat};
 use kernel::checks::report::{CheckReport, PartialChecks};
-use kernel::machine::command::{BanColumns, RewardColumns};
 use kernel::round::{SeatReport, SignedPartialReport};
+use kernel::{BanColumns, Digest, RewardColumns, Seat};
 
 use super::*;
 use crate::tests::draw::Draw;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{Digest, LogIndex};
 
 use super::{GENESIS, SMALL, contents, random_batches, root};
 use crate::lossy::{Failure, LossyDisk, Power};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use kernel::records::sealed_batch::SealedBatch;
 use redb::ReadableDatabase as _;
 

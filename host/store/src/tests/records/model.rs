@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::base::id::{Digest, LogIndex};
 use kernel::records::order::BatchContents;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{Digest, LogIndex};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kernel::base::id::LogIndex;
+use kernel::LogIndex;
 use kernel::records::sealed_batch::SealedBatch;
 
 use super::{GENESIS, SMALL, batches_of, contents, open, root};

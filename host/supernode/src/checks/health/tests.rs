@@ -1,5 +1,4 @@
-use kernel::base::id::Digest;
-use kernel::machine::settings::Settings;
+use kernel::{Digest, Settings};
 
 use super::*;
 use crate::test_cluster::TestCluster;

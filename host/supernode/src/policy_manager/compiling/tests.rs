@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use config::Config;
-use kernel::machine::settings::Settings;
-use kernel::testing;
+use kernel::{Settings, testing};
 use net::keys::NodeKey;
 use net::tasks::Tasks;
 use policy::Engine;

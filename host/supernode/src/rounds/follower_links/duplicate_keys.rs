@@ -7,7 +7,7 @@
 
 use std::net::IpAddr;
 
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 
 use super::{FollowerLink, FollowerLinks};
 

@@ -1,9 +1,8 @@
 //! Handles what arrives from followers' streams.
 
-use kernel::base::id::{NodeId, ProtocolVersion};
-use kernel::machine::command::{Command, Leave, ReportOutdated};
 use kernel::members::HelloRejection;
 use kernel::round::walk::MessageResult;
+use kernel::{Command, Leave, NodeId, ProtocolVersion, ReportOutdated};
 use wire::message::{FromFollower, ToFollower};
 
 use super::Supernode;

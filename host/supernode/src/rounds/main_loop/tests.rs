@@ -3,13 +3,11 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
-use kernel::base::id::{Digest, ProtocolVersion};
-use kernel::machine::command::{Join, Operation, SettingChange};
-use kernel::machine::settings::Settings;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::Presence;
 use kernel::testing::{self, PolicyUpload};
+use kernel::{Digest, Join, Operation, ProtocolVersion, SettingChange, Settings};
 use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use api::problem::Code;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::values::require_round_slot;
 use config::builtin;
-use kernel::base::id::{Digest, RoundId};
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::{Digest, RoundId, Settings, State};
+use parking_lot::Mutex;
 use policy::{Engine, PreparedPolicy};
 use serde_json::{Value, json};
 
@@ -128,7 +126,7 @@ impl Library {
             let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
             failure.with_code(Code::NotAdmitted)
         })?;
-        self.lock().insert(admitted.digest, admitted.policy.clone());
+        self.prepared.lock().insert(admitted.digest, admitted.policy.clone());
         let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
         let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
         Ok(Candidate { label, digest: admitted.digest, row, policy: admitted.policy })
@@ -138,7 +136,7 @@ impl Library {
     pub fn active(&self, state: &State, slot: Slot) -> Result<Option<PreparedPolicy>, Failure> {
         let Some((digest, row)) = state.active(slot) else { return Ok(None) };
         // The lock is held while compiling, because the other trials need the same policy.
-        let mut prepared = self.lock();
+        let mut prepared = self.prepared.lock();
         if let Some(policy) = prepared.get(&digest) {
             return Ok(Some(policy.clone()));
         }
@@ -163,9 +161,5 @@ impl Library {
             .map_err(|findings| unavailable(findings.to_string()))?;
         prepared.insert(digest, policy.clone());
         Ok(Some(policy))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Digest, PreparedPolicy>> {
-        self.prepared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

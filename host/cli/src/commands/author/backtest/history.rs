@@ -4,11 +4,8 @@ use api::problem::Code;
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use kernel::base::id::LogIndex;
-use kernel::machine::command::Command;
-use kernel::machine::settings::Settings;
-use kernel::machine::state::State;
 use kernel::replay::backtest::Step;
+use kernel::{Command, LogIndex, Settings, State};
 use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
 
 /// Maximum size of an answer: more than the largest keyframe.

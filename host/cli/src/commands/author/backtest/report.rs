@@ -2,8 +2,8 @@
 
 mod sections;
 
-use kernel::base::id::{NodeId, RoundId};
 use kernel::replay::backtest::{Comparison, Exclusions, MemberScore, Score};
+use kernel::{NodeId, RoundId};
 use serde_json::{Value, json};
 
 use super::candidates::Candidate;

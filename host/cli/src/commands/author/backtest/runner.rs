@@ -5,13 +5,13 @@
 
 use std::cmp::Reverse;
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use commands::failure::Failure;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Step, Trial};
+use parking_lot::Mutex;
 
 use super::candidates::Library;
 use crate::progress_bar::ProgressBar;
@@ -147,7 +147,7 @@ pub fn in_parallel<J: Send>(
 ) -> Result<(), Failure> {
     let threads = threads.or_else(|| thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get).min(jobs.len());
     let queue = Mutex::new(jobs.into_iter());
-    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || queue.lock().next();
     let worker = || std::iter::from_fn(next).try_for_each(&work);
     thread::scope(|scope| {
         // If a thread cannot start, the others do its share.

@@ -5,10 +5,9 @@ use std::num::NonZeroUsize;
 
 use commands::failure::Failure;
 use commands::text::NONE;
-use kernel::base::id::NodeId;
-use kernel::machine::state::State;
 use kernel::records::certificate::Verdict;
 use kernel::replay::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
+use kernel::{NodeId, State};
 use serde_json::{Value, json};
 
 use super::candidates::Candidate;

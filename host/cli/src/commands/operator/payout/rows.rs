@@ -3,10 +3,9 @@
 use api::view::{PayoutRowView, PayoutRows, PayoutView, Payouts};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use kernel::base::id::NodeId;
-use kernel::base::units::Points;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{PayoutRow, rows_digest};
+use kernel::{NodeId, Points};
 
 use super::ROUTE;
 

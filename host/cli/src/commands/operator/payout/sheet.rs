@@ -119,8 +119,7 @@ impl Sheet {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use kernel::base::id::NodeId;
-    use kernel::base::units::Points;
+    use kernel::{NodeId, Points};
 
     use super::*;
     use crate::testing::check;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use api::notify::condition::Condition;
 use api::notify::{Kind, Notification, Subject};
 use api::view::NodeDetail;
-use kernel::base::id::NodeId;
+use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// The contents of the file that `--state` names. Keys are hex digits.

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{ChangeLogEntry, ChangeSubject, PolicyStep};
-use crate::base::id::{Digest, NodeId, RoundId};
+use crate::{Digest, NodeId, RoundId};
 
 pub(super) fn parse(change: &ChangeLogEntry) -> Option<ChangeSubject> {
     let (subject, suffix) = change.subject.split_once("; ").unwrap_or((&change.subject, ""));

@@ -1,12 +1,10 @@
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_TYPE, OWNER_TYPE, RETIREMENT_TYPE};
-use crate::base::standing::Standing;
-use crate::machine::command::{Command, Operation};
-use crate::machine::outcome::Reply;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::policies::decide::Slot;
 use crate::scripts::world::{SimulatedRound, World};
 use crate::signed::tests::{id, signed};
+use crate::{Command, Operation, Reply, Standing};
 
 const OWNER: u8 = 50;
 

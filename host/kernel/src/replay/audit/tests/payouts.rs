@@ -1,6 +1,6 @@
 //! Tests the audit of stored payouts.
 
-use crate::base::units::Points;
+use crate::Points;
 use crate::points::address::PayoutAddress;
 use crate::points::payout::tests::{close, with_address};
 use crate::points::payout::{Payout, PayoutRow};

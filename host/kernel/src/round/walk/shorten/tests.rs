@@ -1,9 +1,8 @@
 use super::*;
-use crate::base::id::{NodeId, ProtocolVersion, RoundId, Seat, Term};
-use crate::machine::settings::Settings;
 use crate::round::fixture::state;
 use crate::round::walk::{Carry, MessageResult, PingOut, Pong, WalkStart};
 use crate::round::{Bits, OpenRound};
+use crate::{NodeId, ProtocolVersion, RoundId, Seat, Settings, Term};
 
 const HOUR_US: u64 = 3_600_000_000;
 const SECOND_US: u64 = 1_000_000;

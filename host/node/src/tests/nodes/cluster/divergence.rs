@@ -2,8 +2,8 @@
 
 use ::http::{Request, StatusCode};
 use axum::body::Body;
+use kernel::FeatureLevel;
 use kernel::base::envelope::TRANSFER_TYPE;
-use kernel::machine::features::FeatureLevel;
 use kernel::points::ledger::Wallet;
 use raft::{Exclusion, GroupError};
 use rest::access::AdminAuth;
@@ -26,7 +26,7 @@ async fn three_supers() -> TestCluster {
 fn damage(cluster: &TestCluster, at: usize) -> Group {
     let wrong = group(cluster.supers[at].node());
     let wallet = Wallet {
-        balance: kernel::base::units::Points(20_000),
+        balance: kernel::Points(20_000),
         empty_since_ms: None,
         transfer: None,
         retired_ms: None,

@@ -2,9 +2,7 @@
 
 use http_body_util::BodyExt as _;
 use kernel::base::envelope::TRANSFER_TYPE;
-use kernel::machine::command::Transfer;
-use kernel::machine::features::FeatureLevel;
-use kernel::machine::outcome::Rejection;
+use kernel::{FeatureLevel, Rejection, Transfer};
 
 use super::super::statements::{Auditing, backup, next_statement, start_cluster, start_validator};
 use super::*;

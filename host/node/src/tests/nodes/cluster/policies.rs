@@ -1,9 +1,8 @@
 //! Tests policy changes in a group: staging on any super, compiling on all of them, shadowing, activation and rollback.
 
 use config::builtin;
-use kernel::machine::command::{AuthMethod, Operation};
-use kernel::machine::outcome::Rejection;
 use kernel::policies::decide::{Description, FaultKind};
+use kernel::{AuthMethod, Operation, Rejection};
 use supernode::SuperPart;
 
 use super::*;
@@ -149,12 +148,12 @@ async fn activate_misbehaving(cluster: &TestCluster, act: &str) -> (Digest, Roun
 }
 
 /// The stored result of the ban policy in a round.
-fn ban_record(node: &Node, round: u64) -> Option<kernel::machine::outcome::SlotRecord> {
+fn ban_record(node: &Node, round: u64) -> Option<kernel::SlotRecord> {
     let record = node.context().part::<SuperPart>().unwrap().store.round(RoundId(round)).unwrap()?;
     record.slots.into_iter().find(|record| record.slot == Slot::Ban)
 }
 
-fn kind(record: &kernel::machine::outcome::SlotRecord) -> Option<FaultKind> {
+fn kind(record: &kernel::SlotRecord) -> Option<FaultKind> {
     record.fault.as_ref().map(|fault| fault.kind)
 }
 
