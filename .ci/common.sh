@@ -3,6 +3,8 @@
 
 build_folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 unpacked=$build_folder/debian
+# Cargo sets this too, but not for programs that the scripts start themselves.
+export PINGWARD_TEST_CACHE=$build_folder/compiled-policies
 export PATH=$PATH:$unpacked/usr/bin:$unpacked/usr/sbin
 
 # Reports that a check cannot run on this machine. The argument says what was not checked, and what to install. If the
