@@ -49,7 +49,7 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
     let (site, _super) = start_super(folder.path(), "");
     let _followers = start_followers(&site, folder.path(), 2);
     let warning = change_setting(&site, "round.interval_ms", "3600000");
-    assert!(warning.contains("A round takes 60 min instead of 500 ms"), "{warning}");
+    assert!(warning.contains("A round takes 1 h instead of 500 ms"), "{warning}");
     wait_for_setting(&site, "round.interval_ms", 3_600_000);
     let long_round = last_round(&site.api) + 1;
 

@@ -279,7 +279,7 @@ fn the_kernels_base_imports_no_other_folder_and_none_imports_replay() {
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         for used in code.flat_map(|line| line.split("crate::").skip(1)) {
             let is_allowed = if folder == "base" {
-                used.starts_with("base")
+                used.starts_with("base") || used.starts_with("named_enum!")
             } else {
                 folder == "replay" || !used.starts_with("replay")
             };

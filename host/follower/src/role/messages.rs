@@ -202,7 +202,7 @@ mod tests {
         let banned = HelloRejection::Banned { until: RoundId(7), until_ms: 1_000, reason: "missed 4 in a row".into() };
         assert_eq!(
             explain_rejection(&banned, "").what,
-            "banned through round 7, about until 1970-01-01T00:00:01Z: missed 4 in a row"
+            "banned through round 7, about until 1970-01-01 00:00:01Z: missed 4 in a row"
         );
     }
 
@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(
             describe_standing(&report),
             "suspended: missed 3 in a row; pinged and not paid; earliest return after round 9, about \
-             1970-01-01T00:00:00Z"
+             1970-01-01 00:00:00Z"
         );
     }
 

@@ -34,12 +34,7 @@ fn effects_count_the_affected_members() {
         ("guardrails.points_member", "0", 5, "50 points for 5 members, and this limit allows 0"),
         ("guardrails.points_member", "9", 5, "this limit allows 45"),
         ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 members speak 0.1 and are excluded from round 4 on"),
-        (
-            "round.interval_ms",
-            "3600000",
-            5,
-            "A round takes 60 min instead of 10 s, and 5 members are paid once a round.",
-        ),
+        ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s, and 5 members are paid once a round."),
         ("round.ping_timeout_ms", "50", 1, "1 of 5 members took longer than 50 ms"),
         ("guardrails.members", "3", 2, "The queue has 5 members and this limit is 3"),
         ("guardrails.group_members", "4", 5, "1 network has more than 4 members, 5 in all"),
