@@ -336,8 +336,6 @@ impl State {
     }
 }
 
-/// The subject of corrections in the change log.
-
 fn describe(from_ms: u64, to_ms: u64) -> String {
     let (minutes, direction) = (to_ms.abs_diff(from_ms) / 60_000, if to_ms < from_ms { "back" } else { "forward" });
     format!("{direction} by {} h {} min", minutes / 60, minutes % 60)

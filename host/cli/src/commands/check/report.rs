@@ -141,7 +141,7 @@ fn body_text(body: &[u8], truncated: bool) -> String {
     if is_text && !text.contains(|c: char| c.is_control() && !c.is_ascii_whitespace()) {
         format!("{size}: {}{more}", text.replace('\r', "\\r").replace('\n', "\\n"))
     } else {
-        format!("{size} in hex: {}{more}", hex(&shown))
+        format!("{size} in hex: {}{more}", hex(shown))
     }
 }
 
