@@ -14,9 +14,9 @@ use kernel::round::{GuardResult, OpenRound, PartialReport, Presence, Report, Sea
 use kernel::signed::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
-    Amount, Answer, BanColumns, Chunk, Claim, ClusterId, Command, Compensation, CreateCluster, Digest, Entry,
-    FeatureLevel, Genesis, Ip, Join, Leave, LogIndex, NodeId, Operation, Points, Ready, RewardColumns, RowWrite, Seat,
-    SettingChange, Settings, Settle, Signature, SlotDecision, State,
+    Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, ClusterId, Command, Compensation, CreateCluster, Digest,
+    Entry, FeatureLevel, Genesis, Ip, Join, Leave, LogIndex, NodeId, Operate, Operation, Points, Ready, RewardColumns,
+    RowWrite, Seat, SettingChange, Settings, Settle, Signature, SlotDecision, State,
 };
 
 use super::draw::Draw;
@@ -163,7 +163,7 @@ impl Player {
     }
 
     pub(crate) fn operation(&mut self, operation: Operation) -> Command {
-        testing::operate(operation, "because", self.now_ms)
+        Command::Operate(Operate { by: AuthMethod::Token, ..testing::decision(operation, "because", self.now_ms) })
     }
 
     fn validator(&mut self) -> Validator {
@@ -339,7 +339,7 @@ impl Player {
             ..Description::default()
         };
         let upload = PolicyUpload::new(Slot::ALL[number as usize % 3], &component(number), description);
-        PolicyUpload { config: format!("{{\"a\":{number}}}"), ..upload }.stage(self.now_ms)
+        PolicyUpload { config: format!("{{\"a\":{number}}}"), by: AuthMethod::Console, ..upload }.stage(self.now_ms)
     }
 
     fn activate(&mut self) -> Command {
