@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Component;
-use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, RegallocAlgorithm, WasmFeatures};
+use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, WasmFeatures};
 
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
@@ -267,9 +267,10 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
     config.max_wasm_stack(STACK_BYTES);
     config.wasm_backtrace_max_frames(NonZeroUsize::new(16));
     config.parallel_compilation(parallel);
-    // The compiler itself is not optimised in such a build, so it does as little as possible.
+    // The compiler itself is not optimised in such a build, so it does less. It keeps its register allocator: the
+    // quicker one makes stack frames so large that JavaScript's interpreter exceeds the limit.
     if cfg!(debug_assertions) {
-        config.cranelift_opt_level(OptLevel::None).cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass);
+        config.cranelift_opt_level(OptLevel::None);
     }
     // The messages of traps name functions, so the map from machine code to instructions is not needed.
     config.generate_address_map(false);
