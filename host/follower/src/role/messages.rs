@@ -257,7 +257,7 @@ mod tests {
             ),
             (
                 change(None, Some(40), scheduled(Some(ScheduledKind::Returned), 2)),
-                "the ban rule failed too often and changes automatically from round 40 on (in 2 rounds, about 20.0 \
+                "the ban rule failed too often and changes automatically from round 40 on (in 2 rounds, about 20 \
                  s): none, the slot is neutral"
                     .into(),
             ),
