@@ -14,6 +14,7 @@
 //! | 3 | release 0.4.0, see below |
 //! | 4 | release 0.5.0, see below |
 //! | 5 | release 0.6.0, see below |
+//! | 6 | release 0.7.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
 //! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
@@ -81,6 +82,9 @@
 //! - The limits of reasons and objections count characters instead of bytes.
 //! - Supers report coarser times, and history stores settlements as columns.
 //! - The change log tells a rollback from an activation. The record of a round counts the banned members.
+//!
+//! From level 6 on:
+//!
 
 use alloc::string::ToString;
 use core::fmt;
@@ -106,8 +110,10 @@ impl FeatureLevel {
     pub const FOUR: Self = Self(4);
     /// The first level after release 0.5.0.
     pub const FIVE: Self = Self(5);
+    /// The first level after release 0.6.0.
+    pub const SIX: Self = Self(6);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::FIVE;
+    pub const NEWEST: Self = Self::SIX;
 }
 
 impl fmt::Display for FeatureLevel {
