@@ -121,7 +121,7 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
         std::fs::rename(from, to).map_err(|source| StoreError::CannotOpen { path: from.to_owned(), source })
     };
     let segments = segments_folder(&file, genesis);
-    let (mut tries, mut was_damaged) = (0, false);
+    let (mut tries, mut was_damaged, mut first_damage) = (0, false, None);
     loop {
         // The current file is also missing if an earlier process ended right after it had archived that file.
         if !file.exists() && archived.exists() {
@@ -150,11 +150,14 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
                     file = damage.file, why = damage.what, moved_to = %moved_to.display(),
                     "the stored records are damaged; moving their segments aside. Check the disk"
                 );
+                first_damage = Some(damage);
             }
             // The file is not deleted, because it may have records that no other node stores. A validator sees that
             // the new file has no signed roots, and abstains from all existing batches.
             Err(StoreError::DamagedFile(damage)) if !was_damaged => {
                 was_damaged = true;
+                // Once the segments have been moved, the index only reports that they are missing.
+                let damage = first_damage.take().unwrap_or(damage);
                 let moved_to = folder.join(DAMAGED_RECORDS_FILE);
                 rename(&file, &moved_to)?;
                 tracing::error!(
