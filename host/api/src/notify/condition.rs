@@ -156,8 +156,18 @@ impl Condition {
     fn has_new_warning(&self, before: &Self) -> bool {
         let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
-        before.warning.is_none() || has_new_cause && !before.warning_causes.is_empty() || has_new_reason
+        let (Some(text), Some(earlier)) = (&self.warning, &before.warning) else { return true };
+        if self.warning_causes.is_empty() {
+            return has_new_words(text, earlier);
+        }
+        has_new_cause && !before.warning_causes.is_empty() || has_new_reason
     }
+}
+
+/// Compares warnings of supers that send no causes. Units are short words, and a noun begins as its plural does.
+fn has_new_words(warning: &str, before: &str) -> bool {
+    let mut stems = warning.split(|c: char| !c.is_ascii_alphabetic()).filter_map(|word| word.get(..4));
+    stems.any(|stem| !before.contains(stem))
 }
 
 #[cfg(test)]
@@ -178,6 +188,8 @@ mod tests {
         assert!(!warned("banned in about 500 ms", &["ban"]).has_new_warning(&first));
         assert!(warned("banned in about 500 ms; update the node", &["ban", "outdated"]).has_new_warning(&first));
         assert!(!first.has_new_warning(&warned("stored by an older release", &[])));
+        let of_older_super = |text: &str| warned(text, &[]).has_new_warning(&warned("banned in about 1 min", &[]));
+        assert!(of_older_super("update the node") && !of_older_super("banned in about 50 s"));
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
         assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
     }
