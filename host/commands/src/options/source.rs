@@ -69,8 +69,13 @@ impl ReadOptions {
     /// The named node, or else the key of the follower of the config; for commands that list all nodes without one.
     /// In a node's folder, later reads go to its cluster.
     pub fn named_or_own(&mut self, node: Option<String>) -> Result<Option<String>, Failure> {
-        self.connection = self.connection.or_own_folder();
+        self.use_own_folder();
         if node.is_some() { Ok(node) } else { Ok(self.connection.own_node()?.map(|node| node.to_string())) }
+    }
+
+    /// Asks the node of `./node.toml` if no address is given.
+    pub fn use_own_folder(&mut self) {
+        self.connection = self.connection.or_own_folder();
     }
 
     /// The read level as a parameter of a query; empty for the node's default.

@@ -71,8 +71,8 @@ impl Objections {
     }
 
     async fn execute(mut self) -> Result<(), Failure> {
-        let node = if self.decision.is_some() { None } else { self.source.named_or_own(self.node)? };
-        let node = node.filter(|_| !self.open);
+        self.source.use_own_folder();
+        let node = if self.decision.is_some() || self.open { None } else { self.source.named_or_own(self.node)? };
         match (self.decision, node) {
             (Some(Decision::Accept(answer)), _) => answer.send(true).await,
             (Some(Decision::Reject(answer)), _) => answer.send(false).await,

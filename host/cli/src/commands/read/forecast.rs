@@ -63,6 +63,7 @@ impl Forecast {
         }
         let is_ranking = self.hours.is_some() || self.limit.is_some();
         let (hours, limit) = (self.hours.as_deref().unwrap_or("6"), self.limit.unwrap_or(20));
+        self.source.use_own_folder();
         let node = if is_ranking { None } else { self.source.named_or_own(self.node.clone())? };
         let api = self.source.api()?;
         if let Some(node) = &node {
