@@ -15,10 +15,14 @@ use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::text::{fit_terminal, print, print_coloured};
-use crate::{help, lists, renaming};
+use crate::{help, lists, orphans, renaming};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
+    orphans::reap_during(&|| run_command(program, run))
+}
+
+fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
     if let Some(commit) = program.build.commit {
         rest::metrics::COMMIT.get_or_init(|| commit);
     }

@@ -35,6 +35,7 @@ pub mod help;
 mod hooks;
 pub mod lists;
 pub mod options;
+mod orphans;
 pub mod owner;
 pub mod program;
 pub mod read;
