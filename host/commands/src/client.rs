@@ -13,6 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::problem::Code;
 use api::view::to_json;
 use body::{RequestBody, form};
 pub use change::is_outcome_unknown;
@@ -32,7 +33,7 @@ use serde_json::Value;
 pub use signed::{SigningContext, account, claim};
 pub(crate) use signed::{claim_payload, unless_private, with_sequence};
 use tls::Tls;
-pub(crate) use token::Token;
+pub(crate) use token::{Secret, Token};
 use tokio::time::timeout;
 
 use crate::failure::Failure;
@@ -114,13 +115,15 @@ impl ApiClient {
         Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, read_level: None }
     }
 
-    /// Sends this operator's token with every request.
-    pub fn with_token(self, token: String) -> Self {
-        self.authorized(Some(Token::Always(token)))
-    }
-
     pub(crate) fn authorized(self, token: Option<Token>) -> Self {
         Self { token, ..self }
+    }
+
+    /// Whether a failure of this client lasts until the program starts with another token. A token in a file can be
+    /// replaced while it runs.
+    pub fn needs_new_token(&self, failure: &Failure) -> bool {
+        (failure.has_code(Code::BadToken) || failure.has_code(Code::NoToken))
+            && !self.token.as_ref().is_some_and(|token| token.secret().can_renew())
     }
 
     #[cfg(test)]

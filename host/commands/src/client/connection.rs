@@ -40,15 +40,32 @@ impl ApiClient {
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
     ) -> Result<Response<Incoming>, Failure> {
+        loop {
+            let response = self.send_with_token(&method, route, body.as_ref(), headers).await?;
+            let is_refused = response.status() == StatusCode::UNAUTHORIZED;
+            if !is_refused || !self.token.as_ref().is_some_and(|token| token.secret().renew()) {
+                return Ok(response);
+            }
+            tracing::info!("the token was refused; using the new one in its file");
+        }
+    }
+
+    async fn send_with_token(
+        &self,
+        method: &Method,
+        route: &str,
+        body: Option<&RequestBody>,
+        headers: &[(HeaderName, &str)],
+    ) -> Result<Response<Incoming>, Failure> {
+        let text = self.token.as_ref().map(|token| token.secret().text());
         let (first, second) = match &self.token {
-            None => (None, None),
-            Some(Token::Always(token)) => (Some(token.as_str()), None),
-            Some(Token::UnlessRefused(token)) => (Some(token.as_str()), Some(None)),
-            Some(Token::OnRequest(token)) => (None, Some(Some(token.as_str()))),
+            None | Some(Token::Always(_)) => (text.as_deref(), None),
+            Some(Token::UnlessRefused(_)) => (text.as_deref(), Some(None)),
+            Some(Token::OnRequest(_)) => (None, Some(text.as_deref())),
         };
         let mut refused = None;
         for token in std::iter::once(first).chain(second) {
-            let response = self.send_once(method.clone(), route, body.clone(), headers, token).await?;
+            let response = self.send_once(method.clone(), route, body.cloned(), headers, token).await?;
             if response.status() != StatusCode::UNAUTHORIZED {
                 return Ok(response);
             }

@@ -102,7 +102,7 @@ async fn get_from_server(answer: &'static [u8]) -> Result<Value, Failure> {
         drop(stream);
         String::from_utf8_lossy(&request[..length]).into_owned()
     };
-    let api = ApiClient::url(&url).unwrap().with_token("secret".into());
+    let api = ApiClient::url(&url).unwrap().authorized(Some(Token::Always("secret".into())));
     let (request, answer) = tokio::join!(server, api.get("/v1/status?x=1"));
     assert!(
         request.starts_with("GET /v1/status?x=1 HTTP/1.1\r\n") && request.contains("authorization: Bearer secret\r\n"),
@@ -283,6 +283,28 @@ async fn private_reads_get_the_spare_token_and_signing_needs_none() {
         () = ask => {}
     }
     assert_eq!(requests.iter().filter(|request| request.contains("secret")).count(), 1, "only when the node asks");
+}
+
+#[tokio::test]
+async fn a_refused_token_is_read_again_from_its_file() {
+    let (listener, folder) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), tempfile::tempdir().unwrap());
+    let file = folder.path().join("token");
+    std::fs::write(&file, "first").unwrap();
+    let without_token = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+    let api = without_token.clone().authorized(Some(Token::Always(Secret::from_file(&file).unwrap())));
+    let refusal = "HTTP/1.1 401 -\r\ncontent-length: 20\r\n\r\n{\"code\":\"bad_token\"}";
+    let answers = [refusal, refusal, "{}", "{}"];
+    let read = async {
+        std::fs::write(&file, "").unwrap();
+        let failure = api.get("/v1/pool").await.unwrap_err();
+        assert!(!api.needs_new_token(&failure) && without_token.needs_new_token(&failure));
+        std::fs::write(&file, "renewed").unwrap();
+        api.clone().get("/v1/pool").await.unwrap();
+        api.get("/v1/pool").await.unwrap();
+    };
+    let (requests, ()) = tokio::join!(serve(listener, &answers), read);
+    let has_new_token: Vec<_> = requests.iter().map(|request| request.contains("renewed")).collect();
+    assert_eq!(has_new_token, [false, false, true, true]);
 }
 
 #[tokio::test]

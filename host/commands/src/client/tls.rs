@@ -3,7 +3,7 @@
 mod own_node;
 
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{env, io};
 
 use own_node::AnyCertificate;
@@ -30,22 +30,23 @@ const AUTHORITY_HINT: &str =
 /// The TLS settings of a client, which all its connections share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tls {
-    /// Created for the first connection, because only `https://` needs the system's authorities.
-    config: Arc<OnceLock<Arc<ClientConfig>>>,
+    /// Created for the first connection, because only `https://` needs the system's authorities. After a refused
+    /// certificate it is created again, because an authority may have been added.
+    config: Arc<Mutex<Option<Arc<ClientConfig>>>>,
 }
 
 impl Tls {
     /// Trusts only the authorities in `found`.
     #[cfg(test)]
     pub(super) fn trusting(found: CertificateResult) -> Result<Self, Failure> {
-        Ok(Self { config: Arc::new(OnceLock::from(client_config(found)?)) })
+        Ok(Self { config: Arc::new(Mutex::new(Some(client_config(found)?))) })
     }
 
     /// Checks no certificate. Only for requests without a token to a node on this machine.
     pub(super) fn for_own_node() -> Result<Self, Failure> {
         let verifier = AnyCertificate(ring::default_provider().signature_verification_algorithms);
         let config = config_builder()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        Ok(Self { config: Arc::new(OnceLock::from(with_http1(config.with_no_client_auth()))) })
+        Ok(Self { config: Arc::new(Mutex::new(Some(with_http1(config.with_no_client_auth())))) })
     }
 
     /// Encrypts a connection, after checking that `host` has a valid certificate.
@@ -53,15 +54,25 @@ impl Tls {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
             Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
         })?;
-        let config = match self.config.get() {
-            Some(config) => Arc::clone(config),
-            None => {
-                let config = client_config(load_authorities()?)?;
-                Arc::clone(self.config.get_or_init(|| config))
+        let known = self.lock().clone();
+        let config = known.map_or_else(|| client_config(load_authorities()?), Ok)?;
+        *self.lock() = Some(Arc::clone(&config));
+        TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
+            if error.get_ref().and_then(|error| error.downcast_ref::<Error>()).is_some_and(is_untrusted) {
+                *self.lock() = None;
             }
-        };
-        TlsConnector::from(config).connect(name, stream).await.map_err(|error| handshake_failure(host, &error))
+            handshake_failure(host, &error)
+        })
     }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<ClientConfig>>> {
+        self.config.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The signature is wrong if an authority was created again with the same name.
+const fn is_untrusted(error: &Error) -> bool {
+    matches!(error, Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature))
 }
 
 /// Reads SSL_CERT_FILE and SSL_CERT_DIR, or else the system's authorities.
@@ -109,13 +120,10 @@ fn handshake_failure(host: &str, error: &io::Error) -> Failure {
     const USE_HTTP: &str = "if the server has no TLS, write http:// instead of https://";
     const RENEW: &str = "renew the server's certificate, or set this machine's clock";
     match error.get_ref().and_then(|error| error.downcast_ref::<Error>()) {
-        // The signature is wrong if an authority was created again with the same name.
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-            Failure::new(
-                format!("the certificate of {host} comes from an authority that this machine does not trust"),
-                AUTHORITY_HINT,
-            )
-        }
+        Some(error) if is_untrusted(error) => Failure::new(
+            format!("the certificate of {host} comes from an authority that this machine does not trust"),
+            AUTHORITY_HINT,
+        ),
         Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
             let names: Vec<String> = presented.iter().map(|name| certificate_name(name)).collect();
             let names = if names.is_empty() { "no host".into() } else { names.join(", ") };

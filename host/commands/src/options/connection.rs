@@ -11,7 +11,6 @@
 mod choice;
 #[cfg(test)]
 mod tests;
-mod token;
 
 use std::path::{Path, PathBuf};
 

@@ -56,9 +56,10 @@ impl Application {
         Some(Self { key: key.clone(), request: admit_request(&config.cluster_id, &applicant, &secret), token_file })
     }
 
-    /// Asks the supers in turn until the node has joined, or its token is refused. A validator has no `candidacy`.
+    /// Asks the supers in turn until the node has joined. After a refusal, it waits for another token in its file. A
+    /// validator has no `candidacy`.
     pub fn run(
-        self,
+        mut self,
         known: KnownPeers,
         supers: Vec<PeerAddress>,
         candidacy: Option<Box<dyn Candidacy>>,
@@ -103,8 +104,8 @@ impl Application {
                         break;
                     }
                     Err(SetupError::Refused(why)) if !self.request.secret.is_empty() => {
-                        tracing::error!(why, "cannot join; stop this node, and run `pingward join` with a new token");
-                        return;
+                        tracing::error!(why, "cannot join; run `pingward join TOKEN --no-run` with a new token");
+                        self.request.secret = next_secret(&self.token_file, &self.request.secret).await;
                     }
                     // Without a token, the config of a super may still change.
                     Err(error) => log.report(to, &error, "not admitted yet; retrying"),
@@ -113,6 +114,16 @@ impl Application {
             }
             let _missing = std::fs::remove_file(&self.token_file);
         })
+    }
+}
+
+/// Waits until the file has a token with another secret than the refused one.
+async fn next_secret(file: &Path, refused: &[u8]) -> Vec<u8> {
+    loop {
+        match read_token(file) {
+            Some(token) if token.secret != refused => return token.secret,
+            Some(_) | None => sleep(MAX_DELAY).await,
+        }
     }
 }
 

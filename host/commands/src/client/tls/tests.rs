@@ -53,6 +53,8 @@ async fn get_over_tls(
     let tls = Tls::trusting(rustls_native_certs::load_certs_from_paths(Some(&file), None)).unwrap();
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
     let (request, answer) = tokio::join!(server, api.get("/v1/status"));
+    let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
+    assert_eq!(api.tls.lock().is_none(), is_untrusted, "only then are the authorities read again");
     (answer, request)
 }
 

@@ -9,9 +9,8 @@ use config::{Config, Role};
 use net::files::SOCKET_FILE;
 use rustix::fs::Access;
 
-use super::token::{check_variable, read_token};
 use super::{ConnectionOptions, DEFAULT_CONFIG, load};
-use crate::client::{ApiClient, DEFAULT_URL, Token};
+use crate::client::{ApiClient, DEFAULT_URL, Secret, Token};
 use crate::failure::Failure;
 use crate::super_url;
 
@@ -84,10 +83,10 @@ impl ConnectionOptions {
 
     pub(super) fn token(&self, rights: Rights, env: &Environment) -> Result<Option<Token>, Failure> {
         Ok(match (&self.token_file, &env.token, rights) {
-            (Some(file), ..) => Some(Token::Always(read_token(file)?)),
-            (None, Some(text), Rights::Required) => Some(Token::Always(check_variable(text)?)),
+            (Some(file), ..) => Some(Token::Always(Secret::from_file(file)?)),
+            (None, Some(text), Rights::Required) => Some(Token::Always(Secret::from_variable(text)?)),
             // The variable stays set while people read other clusters, so it must not make a public read fail.
-            (None, Some(text), Rights::Optional) => check_variable(text).ok().map(Token::UnlessRefused),
+            (None, Some(text), Rights::Optional) => Secret::from_variable(text).ok().map(Token::UnlessRefused),
             (None, None, _) => None,
         })
     }
@@ -114,7 +113,7 @@ fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<A
             "add an operator's token with --token-file FILE, or name a super's config",
         ))
     } else if config.admin_token {
-        read_token(&config.data_dir.join("admin.token"))
+        Secret::from_file(&config.data_dir.join("admin.token"))
     } else {
         Err(Failure::usage(
             format!("{file} has `rest.admin_token = false`, so --api needs an operator's token"),
@@ -122,7 +121,7 @@ fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<A
         ))
     };
     match rights {
-        Rights::Required => Ok(api.with_token(token?)),
+        Rights::Required => Ok(api.authorized(Some(Token::Always(token?)))),
         Rights::Optional if api.is_at(config.rest) => Ok(api.authorized(token.ok().map(Token::UnlessRefused))),
         Rights::Optional => Ok(api.authorized(token.ok().map(Token::OnRequest))),
     }

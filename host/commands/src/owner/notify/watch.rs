@@ -101,13 +101,13 @@ impl Watch {
         let (sink, format) = (notifier.sink(), self.connection.output.output);
         let mut watcher =
             Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None };
-        tokio::select! {
-            () = Box::pin(watcher.run(&apis)) => {}
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
+        let ended = tokio::select! {
+            ended = Box::pin(watcher.run(&apis)) => ended,
+            _ = terminate.recv() => Ok(()),
+            _ = interrupt.recv() => Ok(()),
+        };
         notifier.finish().await;
-        Ok(())
+        ended
     }
 }
 
@@ -184,9 +184,12 @@ struct Outage {
 }
 
 impl Watcher {
-    async fn run(&mut self, apis: &[ApiClient]) {
+    /// Ends only if no super accepts the token, and no other one can be read. The hooks learn of that first.
+    async fn run(&mut self, apis: &[ApiClient]) -> Result<(), Failure> {
+        let mut refusals = 0;
         for api in apis.iter().cycle() {
             let Err(failure) = Box::pin(self.follow(api)).await;
+            refusals = if api.needs_new_token(&failure) { refusals + 1 } else { 0 };
             let delay = RetryDelay::new(MIN_PAUSE, MAX_PAUSE);
             let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay });
             let wait = outage.delay.after_failure();
@@ -194,9 +197,13 @@ impl Watcher {
             if outage.since.elapsed() >= self.offline_after {
                 let alert = self.reported.begin_outage(&failure.message, system_time_ms());
                 self.report(Vec::from_iter(alert)).await;
+                if refusals >= apis.len() {
+                    return Err(failure);
+                }
             }
             sleep(wait).await;
         }
+        Ok(())
     }
 
     /// Follows one super until it fails.
