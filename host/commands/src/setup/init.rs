@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use config::{self, Config, PeerAddress, Role, parse_address, template};
 use futures_util::future::join_all;
-use kernel::checks::service::Service;
 use kernel::is_name;
 use net::files::write_new;
 use net::keys::NodeKey;
@@ -92,10 +91,27 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    /// The service that the options declare.
-    pub fn service(&self) -> Option<Service> {
-        let [path, name] = [&self.service_path, &self.service_name].map(|text| text.as_deref().unwrap_or_default());
-        Service::new(self.service_port?, path, name).ok()
+    /// The config keys for which an option asks for another value than `file` has.
+    pub fn differing_keys(&self, file: &toml::Table) -> Vec<String> {
+        let named = [
+            ("node.name", self.name.clone()),
+            ("listen.grpc", self.grpc.clone()),
+            ("listen.advertise", self.advertise.as_ref().map(ToString::to_string)),
+            ("listen.rest", self.rest.clone()),
+            ("follower.connect_port", self.connect_port.map(|port| port.to_string())),
+            ("service.port", self.service_port.map(|port| port.to_string())),
+            ("service.path", self.service_path.clone()),
+            ("service.name", self.service_name.clone()),
+        ];
+        let mut wanted: BTreeMap<_, _> = named.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        wanted.extend(self.set.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        let has = |key: &str, text: &str| {
+            let mut path = key.split('.');
+            let found = path.next().and_then(|section| path.try_fold(file.get(section)?, toml::Value::get));
+            let bare = format!("value = {text}").parse::<toml::Table>().unwrap_or_default();
+            found.is_some_and(|found| found.as_str() == Some(text) || bare.get("value") == Some(found))
+        };
+        wanted.into_iter().filter(|(key, text)| !has(key, text)).map(|(key, _)| key.into()).collect()
     }
 }
 
@@ -314,6 +330,8 @@ pub fn start_command(file: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kernel::checks::service::Service;
+
     use super::*;
     use crate::version::Build;
 
@@ -420,5 +438,16 @@ mod tests {
         };
         let expected = [Some(Role::Validator), Some(Role::Follower), None];
         assert_eq!(["nodes/validator-2", "my-follower", "superb"].map(role), expected);
+    }
+
+    #[test]
+    fn options_are_compared_with_an_existing_config() {
+        let file =
+            "[node]\nname = 'a'\n[service]\nport = 80\n[cluster]\nsupers = ['s:1']\n".parse::<toml::Table>().unwrap();
+        let set = vec![("cluster.supers".to_owned(), r#"["s:1"]"#.to_owned())];
+        let same = NodeOptions { name: Some("a".into()), service_port: Some(80), set, ..NodeOptions::default() };
+        assert_eq!(same.differing_keys(&file), [""; 0]);
+        let other = NodeOptions { service_port: Some(81), rest: Some("127.0.0.1:1".into()), ..same };
+        assert_eq!(other.differing_keys(&file), ["listen.rest", "service.port"]);
     }
 }

@@ -30,6 +30,7 @@ use crate::options::output::OutputOptions;
 use crate::program::Program;
 use crate::text::note;
 
+const CONFIG_BYTES: u64 = 4 << 20;
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
 
 /// Join a cluster with a token from its operator, and run the node
@@ -66,7 +67,10 @@ pub struct Join {
 impl Join {
     pub fn run(self, program: &Program) -> Result<(), Failure> {
         let file = self.node.dir.join("node.toml");
-        let service = self.node.service();
+        let ignored = differing_keys(&file, &self.node);
+        if self.token.is_some() && self.from_file.is_some() {
+            note("note: ignoring TOKEN and PINGWARD_JOIN_TOKEN, because --from-file names the token");
+        }
         let config = match self.read_token() {
             Ok(token) => {
                 program.require_role(token.role)?;
@@ -78,8 +82,8 @@ impl Join {
                 config
             }
         };
-        if service.is_some() && service != config.service {
-            note(&format!("note: ignoring --service-port and its options; edit [service] in {}", file.display()));
+        if !ignored.is_empty() {
+            note(&format!("note: ignoring the options for {}; edit {} instead", ignored.join(", "), file.display()));
         }
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());
@@ -100,6 +104,12 @@ impl Join {
             Failure::usage(format!("{error}"), "copy the whole line that `pingward token create` has printed")
         })
     }
+}
+
+/// The keys of an existing config that the options would change. Loading the config reports a file that is invalid.
+fn differing_keys(file: &Path, options: &NodeOptions) -> Vec<String> {
+    let table = config::input::read_text(file, CONFIG_BYTES).ok().and_then(|text| text.parse::<toml::Table>().ok());
+    table.map(|table| options.differing_keys(&table)).unwrap_or_default()
 }
 
 /// Writes the files of a new node. A token that does not work leaves no files.
@@ -220,11 +230,13 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
             token.role, token.cluster.id
         ));
     }
+    // A node deletes its token when the cluster has accepted it.
+    let has_joined =
+        keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
     let keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
     if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
-        if keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits)
-        {
+        if has_joined {
             note(
                 "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
             );
@@ -238,6 +250,12 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
     store_token(&config, token)?;
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
+    if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
+        note(
+            "note: an invitation's class, owner key and endpoint apply only to a new member. If this node is a member \
+             already, they are ignored: set the owner key with `pingward owner set`, and ask the operator for the others",
+        );
+    }
     Ok(config)
 }
 
