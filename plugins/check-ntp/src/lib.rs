@@ -4,6 +4,7 @@
 //! | key | default | meaning |
 //! |---|---|---|
 //! | `max_offset` | `100ms` | largest offset in either direction; it needs a unit |
+//! | `max_root_distance` | `1s` | largest error that the server may report for itself; it needs a unit |
 //! | `max_stratum` | 15 | largest stratum, 1 to 15 |
 //!
 //! The measured offset assumes that request and reply took equally long, so it can be wrong by half the round trip. A
@@ -26,6 +27,7 @@ const RESOLUTION_US: i64 = 20_000;
 #[derive(Clone, Copy, Debug)]
 pub struct Ntp {
     max_offset: Limit,
+    max_root_distance: Limit,
     max_stratum: u8,
 }
 
@@ -42,6 +44,8 @@ reasons! {
         WrongNonce: "the reply does not repeat the timestamp of the request",
         Inconsistent: "the timestamps of the reply contradict each other or the round trip",
         ClockStepped: "the super's clock was set back during the check",
+        RootDistance: format!("root distance {{micros}}, limit {}; the server needs a better time source", rule.max_root_distance),
+        UpdatedLater: "the server says that its clock was last set in the future",
     }
 }
 
@@ -49,8 +53,12 @@ reasons! {
 struct Packet {
     leap: u8,
     stratum: u8,
+    /// The error that the server reports for its clock, µs.
+    root_distance_us: i64,
     /// With stratum 0, the kiss code.
     reference: [u8; 4],
+    /// When the clock was last set; 0 = unknown.
+    updated: u64,
     origin: [u8; 8],
     received: u64,
     transmitted: u64,
@@ -59,15 +67,31 @@ struct Packet {
 impl Packet {
     /// Ignores extension fields after the first 48 bytes.
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let ([[first, stratum, ..], [.., a, b, c, d], _, origin, received, transmitted, ..], _) =
-            bytes.as_chunks::<8>()
+        let (
+            [
+                [first, stratum, _, precision, delay @ ..],
+                [dispersion @ .., a, b, c, d],
+                updated,
+                origin,
+                received,
+                transmitted,
+                ..,
+            ],
+            _,
+        ) = bytes.as_chunks::<8>()
         else {
             return None;
         };
+        let [delay_us, dispersion_us] =
+            [delay, dispersion].map(|bytes| (i64::from(u32::from_be_bytes(*bytes)) * 1_000_000) >> 16);
+        // The precision is a power of two in seconds. No clock is better than that, and clients add it to the distance.
+        let precision_us = 1_000_000_i64 << (*precision as i8).clamp(0, 32) >> -(*precision as i8).clamp(-32, 0);
         (first & 7 == MODE_SERVER && (1..=4).contains(&(first >> 3 & 7))).then_some(Self {
             leap: first >> 6,
             stratum: *stratum,
+            root_distance_us: precision_us.max(delay_us / 2 + dispersion_us),
             reference: [*a, *b, *c, *d],
+            updated: u64::from_be_bytes(*updated),
             origin: *origin,
             received: u64::from_be_bytes(*received),
             transmitted: u64::from_be_bytes(*transmitted),
@@ -98,6 +122,10 @@ impl Ntp {
         if is_backwards || lowest > highest + RESOLUTION_US {
             return Verdict::failed(Why::Inconsistent);
         }
+        // RFC 5905 has clients discard such a packet.
+        if packet.updated != 0 && difference_us(packet.updated, packet.transmitted) > RESOLUTION_US {
+            return Verdict::failed(Why::UpdatedLater);
+        }
         let (offset, limit) = ((lowest + highest) / 2, self.max_offset.us);
         let verdict = if offset.abs() <= limit {
             Verdict::passed(Why::Offset)
@@ -114,6 +142,7 @@ impl Policy for Ntp {
     fn configure(config: &mut Config) -> Result<Self, String> {
         Ok(Self {
             max_offset: config.duration("max_offset")?.unwrap_or(Limit { us: 100_000 }),
+            max_root_distance: config.duration("max_root_distance")?.unwrap_or(Limit { us: 1_000_000 }),
             max_stratum: config.integer("max_stratum", 15, 1..=15)? as u8,
         })
     }
@@ -145,6 +174,9 @@ impl Check for Ntp {
             (0 | 16.., _) => Verdict::failed(Why::Unsynchronised),
             _ if packet.leap == LEAP_UNSYNCHRONISED => Verdict::failed(Why::Unsynchronised),
             (stratum, _) if stratum > self.max_stratum => Verdict::failed(Why::Stratum).value(stratum.into()),
+            _ if packet.root_distance_us > self.max_root_distance.us => {
+                Verdict::failed(Why::RootDistance).value(packet.root_distance_us)
+            }
             _ => self.judge_clock(&packet, reply),
         }
     }

@@ -41,7 +41,8 @@ fn patched(patches: &[(usize, &[u8])]) -> Reply {
 /// An exchange with these four times in µs: sent, received by the server, transmitted by it, and received.
 fn timed(times: [i64; 4]) -> Reply {
     let [sent_us, arrived, left, received_us] = times.map(|us| us as u64);
-    let reply = patched(&[(32, &timestamp(arrived).to_be_bytes()), (40, &timestamp(left).to_be_bytes())]);
+    let reply =
+        patched(&[(16, &[0; 8]), (32, &timestamp(arrived).to_be_bytes()), (40, &timestamp(left).to_be_bytes())]);
     Reply { sent_us, received_us, ..reply }
 }
 
@@ -101,6 +102,7 @@ fn replies_without_a_usable_time_fail() {
         (patched(&[(31, &[0])]), "does not repeat the timestamp"),
         (patched(&[(0, &[0xe4])]), "not synchronised"),
         (patched(&[(1, &[16])]), "not synchronised"),
+        (patched(&[(19, &[0xab])]), "last set in the future"),
         (patched(&[(1, &[0]), (12, b"INIT")]), "not synchronised"),
         (patched(&[(0, &[0xe4, 0]), (12, b"RATE")]), "limits the rate"),
         (patched(&[(0, &[0xe4, 0]), (12, b"DENY")]), "denies access"),
@@ -109,6 +111,21 @@ fn replies_without_a_usable_time_fail() {
     ] {
         let (outcome, text, _) = trial.judge(&reply);
         assert!(outcome == Failed && text.contains(reason), "{reason}: {outcome:?}, {text}");
+    }
+}
+
+#[test]
+fn a_server_fails_if_it_reports_a_larger_error_than_clients_accept() {
+    let reason = "root distance {micros}, limit 1 s; the server needs a better time source";
+    let (delay, dispersion, precision) = (5, 9, 3);
+    assert_eq!(trial("{}").judge(&patched(&[(delay, &[2])])).0, Passed);
+    for (reply, distance_us) in [
+        (patched(&[(dispersion, &[16])]), 16_000_000),
+        (patched(&[(delay, &[1]), (dispersion, &[1])]), 1_500_000),
+        (patched(&[(precision, &[2])]), 4_000_000),
+    ] {
+        assert_eq!(trial("{}").judge(&reply), (Failed, reason, distance_us));
+        assert_eq!(trial(r#"{"max_root_distance":"16s"}"#).judge(&reply).0, Passed);
     }
 }
 

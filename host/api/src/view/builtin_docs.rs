@@ -91,6 +91,7 @@ static ALL: [Docs; 6] = [
         summary: "Asks a time server for the time, and compares it with the super's clock.",
         keys: &[
             key("max_offset", r#""100ms""#, "largest offset in either direction, with its unit"),
+            key("max_root_distance", r#""1s""#, "largest error that the server may report for itself, with its unit"),
             key("max_stratum", "15", "largest stratum, 1 to 15"),
         ],
     },
