@@ -216,6 +216,16 @@ groups:
         annotations:
           summary: "A super fails most of the services that other supers pass."
           description: "`pingward status` names it. Check its clock, its firewall and `checks.allow_ports`."
+      - alert: PingwardChecksExcused
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="checks_excused"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Services fail without a strike, because the cause may be a common one."
+          description: "Check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
           max by (cluster) ((pingward_check_problems{kind="check_faults"} and on (cluster, instance) pingward_leading == 1)) > 0

@@ -15,6 +15,7 @@ use minicbor::{Decode, Encode};
 
 use crate::{FeatureLevel, State};
 
+pub mod common_cause;
 pub mod exchange;
 pub mod filter;
 pub mod pool;

@@ -116,7 +116,7 @@ impl Checker {
             let component = self.component(state, &plan.policy);
             Some((plan, Targets::of(state, queue), component))
         })?;
-        let group = parts.group.clone();
+        let (group, reader) = (parts.group.clone(), parts.group.clone());
         Some(parts.engine.start(Job {
             walk: CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero)),
             zero,
@@ -125,6 +125,7 @@ impl Checker {
             filter: self.filter(),
             concurrency: concurrency(parts.descriptors, connections),
             is_clock_off: Arc::new(move || group.stamp().off_ms.is_some()),
+            clock_offsets_ms: Arc::new(move || reader.read(State::check_offsets_ms)),
             ended: self.ended(),
         }))
     }

@@ -59,6 +59,7 @@ alert_codes! {
     CheckMissing = "check_missing", Cluster;
     ChecksVoid = "checks_void", Cluster;
     ChecksDisagree = "checks_disagree", Cluster;
+    ChecksExcused = "checks_excused", Cluster;
     CheckFaults = "check_faults", Cluster;
     PoolEmpty = "pool_empty", Cluster;
     ValidatorsMissing = "validators_missing", Cluster;

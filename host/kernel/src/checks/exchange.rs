@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::result::{HostReason, Verdict};
+use super::result::{CheckOutcome, HostReason, Verdict};
 use crate::policies::decide::{Description, Evaluation, Fault, FaultKind, LogLine, Policy};
 
 /// Most bytes of a reply's body that the host reads.
@@ -174,6 +174,34 @@ pub fn judge_each(check: &dyn Policy, config: &str, replies: &[Reply], mut has_t
         }
     }
     judged
+}
+
+/// Voids the failures among the `verdicts` on these replies that pass if the clock is moved by one of `offsets_ms`.
+pub fn void_failures_by_clock(
+    check: &dyn Policy,
+    config: &str,
+    replies: &[Reply],
+    verdicts: &mut [Verdict],
+    offsets_ms: &[i64],
+) {
+    for offset_ms in offsets_ms {
+        let shift = |us: u64| us.saturating_add_signed(offset_ms.saturating_mul(1_000));
+        let shifted = |reply: &Reply| Reply {
+            sent_us: shift(reply.sent_us),
+            received_us: shift(reply.received_us),
+            ..reply.clone()
+        };
+        let failed = verdicts.iter_mut().zip(replies).filter(|(verdict, _)| verdict.outcome == CheckOutcome::Failed);
+        let (failed, replies): (Vec<_>, Vec<_>) = failed.map(|(verdict, reply)| (verdict, shifted(reply))).unzip();
+        if failed.is_empty() {
+            return;
+        }
+        for (verdict, again) in failed.into_iter().zip(judge(check, config, &replies).result.unwrap_or_default()) {
+            if again.outcome == CheckOutcome::Passed {
+                *verdict = HostReason::TimeJumped.into();
+            }
+        }
+    }
 }
 
 fn check_count(what: &str, found: usize, expected: usize) -> Result<(), Fault> {

@@ -87,6 +87,13 @@ impl Verdict {
             .replace("{seconds}", &duration(value * 1_000_000))
             .replace("{micros}", &duration(value))
     }
+
+    /// The unit of the value in µs, if the component declares it as a time with the placeholder in its reason.
+    pub(super) fn time_unit_us(&self, reasons: &[String]) -> Option<u64> {
+        let template = reasons.get(usize::from(self.reason).checked_sub(1)?)?;
+        let units = [("{seconds}", 1_000_000), ("{micros}", 1)];
+        units.into_iter().find(|(placeholder, _)| template.contains(placeholder)).map(|(_, unit_us)| unit_us)
+    }
 }
 
 /// A duration in its largest unit, with one decimal below 10. It is rounded away from zero, so that a value above a limit
@@ -180,6 +187,8 @@ host_reasons! {
     2107 WrongClock Unknown "wrong_clock" "the super's clock differs from the cluster's time";
     2108 NoAuthorities Unknown "no_authorities" "the super's system has no certificate authorities";
     2109 Replaced Unknown "replaced" "the check component was replaced during the round";
+    2120 Inconclusive Unknown "inconclusive" "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
+    2121 TimeJumped Unknown "time_jumped" "the service passes by the time without an unconfirmed jump of the supers' clocks";
 }
 
 impl HostReason {

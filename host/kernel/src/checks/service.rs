@@ -197,6 +197,9 @@ pub struct ServiceData {
     /// [excused](super::report::EXCUSED_ROUNDS). A failure that counts uses up all of them.
     #[n(4)]
     pub failed_rounds: u8,
+    /// `None` if it has passed since, and below feature level 6.
+    #[n(5)]
+    pub failure: Option<super::common_cause::Failure>,
 }
 
 impl Profile {

@@ -28,6 +28,7 @@ impl State {
             called: checks.policy.is_some() && !checks.seats.is_empty(),
             fuel: 0,
         });
+        self.store_failures(checks, fx);
         self.store_answers(report, fx);
         if !is_suspect {
             self.store_results(checks, fx);

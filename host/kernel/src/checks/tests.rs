@@ -19,6 +19,7 @@ use crate::{
 };
 
 mod calls;
+mod common_causes;
 mod merging;
 mod rounds;
 mod timing;

@@ -14,7 +14,8 @@
 //! 3. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
 //!
 //! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
-//! has several steps, so an overloaded super can use up the time limit without one long delay.
+//! has several steps, so an overloaded super can use up the time limit without one long delay. A reply that permits no
+//! judgement is void after any delay, and if the reply before or after it is like it.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -31,7 +32,7 @@ use crate::base::hasher::Hasher;
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::{OpenRound, draw};
-use crate::{Digest, NodeId, RoundId, State};
+use crate::{Digest, FeatureLevel, NodeId, RoundId, State};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
@@ -48,6 +49,8 @@ pub struct CheckPlan {
     pub interval_us: u64,
     /// The time limit of one exchange, µs.
     pub timeout_us: u64,
+    /// The cluster's feature level. Supers of a lower one would take newer reasons of the host for the component's.
+    pub level: FeatureLevel,
 }
 
 impl State {
@@ -69,7 +72,14 @@ impl State {
             transport: row.description.transport?,
             interval_us: interval_ms.saturating_mul(1_000),
             timeout_us: settings.check_timeout_ms().min(interval_ms / 2).saturating_mul(1_000),
+            level: meta.level,
         })
+    }
+
+    /// The offsets from the cluster's time by which a failed reply may pass, ms. Empty unless that time is in doubt.
+    pub fn check_offsets_ms(&self) -> Vec<i64> {
+        let offsets_ms = self.meta.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0);
+        if self.has_level(FeatureLevel::SIX) { offsets_ms.collect() } else { Vec::new() }
     }
 }
 
@@ -108,8 +118,8 @@ pub struct CheckWalk {
     end_us: u64,
     /// The periods in which this super was delayed, ascending.
     delays: Vec<Range<u64>>,
-    /// The members whose exchanges failed, with the periods of these exchanges.
-    failures: Vec<(u32, Range<u64>)>,
+    /// The members whose exchanges failed or were inconclusive: the period of each, and the delay that it tolerates, µs.
+    doubtful: Vec<(u32, Range<u64>, u64)>,
     checks: PartialChecks,
 }
 
@@ -136,7 +146,7 @@ impl CheckWalk {
             due_us: now_us,
             end_us: now_us.saturating_add(plan.interval_us),
             delays: Vec::new(),
-            failures: Vec::new(),
+            doubtful: Vec::new(),
             checks: PartialChecks {
                 policy: plan.policy,
                 columns: CheckColumns::unchecked(queue.len()),
@@ -217,8 +227,11 @@ impl CheckWalk {
     /// Stores the result of a check. Only the first result for a member counts.
     pub fn record(&mut self, position: u32, result: CheckResult) {
         let Some(began_us) = self.take_began_us(position) else { return };
+        let exchange = began_us..began_us.saturating_add(result.duration_us.into());
         if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
-            self.failures.push((position, began_us..began_us.saturating_add(result.duration_us.into())));
+            self.doubtful.push((position, exchange, self.plan.timeout_us / VOID_LAG_DIVISOR));
+        } else if is_inconclusive(result) {
+            self.doubtful.push((position, exchange, 0));
         }
         self.checks.columns.set(position as usize, result);
     }
@@ -250,15 +263,17 @@ impl CheckWalk {
                 *began_us = is_connected(&node).then_some(now_us);
             }
         }
-        let is_delayed = |exchange: &Range<u64>| {
+        let delay_us = |exchange: &Range<u64>| {
             let during = self.delays.iter().filter(|delay| delay.start < exchange.end && exchange.start < delay.end);
-            during.map(|delay| delay.end - delay.start).sum::<u64>() > self.plan.timeout_us / VOID_LAG_DIVISOR
+            during.map(|delay| delay.end - delay.start).sum::<u64>()
         };
-        let delayed = self.failures.iter().filter(|(_, exchange)| is_delayed(exchange)).map(|(at, _)| *at as usize);
+        let delayed = self.doubtful.iter().filter(|(_, exchange, tolerated_us)| delay_us(exchange) > *tolerated_us);
+        let delayed = delayed.map(|(at, ..)| *at as usize);
         let unfinished = self.began_us.iter().enumerate().filter(|(_, began)| began.is_some()).map(|(at, _)| at);
         for position in delayed.chain(unfinished) {
             self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
         }
+        self.void_inconclusive_series();
         self.checks.unpublished.sort_unstable();
         self.checks.unpublished.dedup();
         let order = self.schedule.iter().map(|(_, position)| *position);
@@ -267,6 +282,22 @@ impl CheckWalk {
         unconfirmed.sort_unstable();
         unconfirmed.dedup();
         PartialChecks { unconfirmed, ..self.checks }
+    }
+
+    /// A member can make its own reply inconclusive, but not that of the next one. A slow uplink of this super can, from
+    /// any moment of a round on. Members that had not passed before show nothing.
+    fn void_inconclusive_series(&mut self) {
+        let columns = &mut self.checks.columns;
+        let results = self.schedule.iter().filter_map(|(_, at)| Some((*at as usize, columns.get(*at as usize)?)));
+        let is_telling = |(at, result): &(usize, CheckResult)| {
+            result.verdict.outcome == CheckOutcome::Passed || is_inconclusive(*result) && self.targets.has_passed(*at)
+        };
+        let results: Vec<_> = results.filter(is_telling).collect();
+        let reason = if self.plan.level >= FeatureLevel::SIX { HostReason::Inconclusive } else { HostReason::Busy };
+        let series = results.split(|(_, result)| !is_inconclusive(*result)).filter(|series| series.len() > 1);
+        for (at, result) in series.flatten() {
+            columns.set(*at, CheckResult { verdict: reason.into(), ..*result });
+        }
     }
 
     /// The failed exchanges that do not follow a passed one in this order.
@@ -285,4 +316,9 @@ impl CheckWalk {
         }
         found
     }
+}
+
+/// Whether the component found that the reply permits no judgement.
+fn is_inconclusive(CheckResult { verdict, .. }: CheckResult) -> bool {
+    verdict.outcome == CheckOutcome::Unknown && HostReason::from_code(verdict.reason).is_none()
 }

@@ -85,6 +85,7 @@
 //!
 //! From level 6 on:
 //!
+//! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
 
 use alloc::string::ToString;
 use core::fmt;

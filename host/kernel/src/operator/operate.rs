@@ -199,6 +199,7 @@ impl State {
                 fx.store_hot(member.profile.number);
             }
         }
+        self.accept_failures(fx);
         let from = format!("round {}", self.meta.trusted);
         self.meta.trusted = self.meta.settled;
         self.meta.suspect_rounds = 0;

@@ -223,7 +223,8 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         merge_lists(&mut report, partial, &positions);
     }
     report.guard_result = guard::evaluate(&report, state);
-    if report.excuse_failures(state, &partials, |at| positions.to_base(at)) {
+    let has_common_cause = report.excuse_common_failures(state);
+    if report.excuse_failures(state, &partials, |at| positions.to_base(at)) || has_common_cause {
         report.guard_result = guard::evaluate(&report, state);
     }
     report

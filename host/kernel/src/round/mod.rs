@@ -110,10 +110,23 @@ pub mod fact {
     pub const UNCONFIRMED: u16 = 128;
     /// The member answered, and its service failed the check while checks were enforced.
     pub const FAILED_CHECK: u16 = 256;
+    /// The service failed, but the failure is excused by a [common cause](crate::checks::common_cause). Policies do not
+    /// see this fact.
+    pub const COMMON_CAUSE: u16 = 512;
 
     /// Names of the bits, in order.
-    pub const NAMES: [&str; 9] =
-        ["absent", "missed", "late", "stale_nonce", "out_of_turn", "malformed", "flood", "unconfirmed", "failed_check"];
+    pub const NAMES: [&str; 10] = [
+        "absent",
+        "missed",
+        "late",
+        "stale_nonce",
+        "out_of_turn",
+        "malformed",
+        "flood",
+        "unconfirmed",
+        "failed_check",
+        "common_cause",
+    ];
 }
 
 /// The leader's message that a round begins. The leader sends it to every super, including itself.

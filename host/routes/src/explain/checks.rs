@@ -5,6 +5,7 @@ use api::view::{CheckView, MemberChecks};
 use kernel::Standing;
 use kernel::checks::CheckMode;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
+use kernel::round::fact;
 use kernel::settlement::grounds::PingResult;
 
 use super::Background;
@@ -22,12 +23,12 @@ pub(super) fn has_answered(seen: &SeenView, background: &Background) -> bool {
 }
 
 /// The checks of the explained round.
-pub(super) fn in_round(explanation: &Explanation) -> Vec<Sentence> {
+pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(checks) = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()) else { return Vec::new() };
     let Some(policy) = &explanation.check_policy else {
         return vec!["The slot `check` was empty, so no service was checked.".into()];
     };
-    let mut text = results(checks);
+    let mut text = results(checks, background.facts & fact::COMMON_CAUSE != 0);
     if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
         text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
     }
@@ -68,7 +69,7 @@ pub(super) fn has_failed(explanation: &Explanation) -> bool {
     explanation.now.in_pool.is_some() && latest.is_some_and(|checks| outcome_of(&checks.outcome) == Failed)
 }
 
-fn results(checks: &MemberChecks) -> Vec<String> {
+fn results(checks: &MemberChecks, has_common_cause: bool) -> Vec<String> {
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
     }
@@ -76,6 +77,11 @@ fn results(checks: &MemberChecks) -> Vec<String> {
     let consequence = match outcome_of(&checks.outcome) {
         Passed if has_failure => Some("One passed check is enough."),
         Unknown if has_failure => Some("The failure does not count, because the other check might have passed."),
+        Failed if has_common_cause => Some(
+            "The failure gives no strike, because its cause may be a common one: an origin that has stopped or changed, \
+             or a super's clock, network or certificate authorities. It will count if it outlasts that cause, if an \
+             operator decides so, or after a week.",
+        ),
         Failed if checks.excused == Some(true) => Some(
             "The failure gives no strike yet, because the checks next to it did not show that only this service was \
              broken. Further failures will count.",

@@ -36,7 +36,7 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("incident", "Last incident".into(), None, situation::incident(explanation)),
         ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),
-        ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation)),
+        ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation, background)),
         ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
         ("uptime", "Uptime".into(), None, uptime),

@@ -44,6 +44,7 @@ pub(super) struct Driver {
     in_flight: Gauge,
     concurrency: usize,
     is_clock_off: Arc<dyn Fn() -> bool + Send + Sync>,
+    clock_offsets_ms: Arc<dyn Fn() -> Vec<i64> + Send + Sync>,
     ended: Arc<Notify>,
     requests: PreparedRequests,
     exchanges: JoinSet<(u32, Exchange, OpenExchange)>,
@@ -106,6 +107,7 @@ impl Driver {
             in_flight,
             concurrency: job.concurrency,
             is_clock_off: job.is_clock_off,
+            clock_offsets_ms: job.clock_offsets_ms,
             ended: job.ended,
             requests: PreparedRequests::default(),
             exchanges: JoinSet::new(),
@@ -248,8 +250,9 @@ impl Driver {
             replies.push(reply);
         }
         self.waiting.bytes -= bytes;
-        let stopped = self.stopped.clone();
-        self.judging.spawn_blocking(move || (checks, component.judge(&replies, || !stopped.is_cancelled())));
+        let (stopped, offsets_ms) = (self.stopped.clone(), Arc::clone(&self.clock_offsets_ms));
+        let judge = move || (checks, component.judge(&replies, &offsets_ms(), || !stopped.is_cancelled()));
+        self.judging.spawn_blocking(judge);
     }
 
     fn record_batch(&self, checks: &[Answered], judged: Judged) {

@@ -53,6 +53,8 @@ pub struct Job {
     /// Most exchanges at a time, together with those of other rounds.
     pub concurrency: usize,
     pub is_clock_off: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// See [`State::check_offsets_ms`](kernel::State::check_offsets_ms). The time can jump during a round.
+    pub clock_offsets_ms: Arc<dyn Fn() -> Vec<i64> + Send + Sync>,
     /// Is notified when the walk is over.
     pub ended: Arc<Notify>,
 }
@@ -184,8 +186,14 @@ impl Component {
         run.result
     }
 
-    pub(super) fn judge(&self, replies: &[Reply], has_time: impl FnMut() -> bool) -> exchange::Judged {
-        let judged = exchange::judge_each(&*self.policy, &self.config, replies, has_time);
+    pub(super) fn judge(
+        &self,
+        replies: &[Reply],
+        offsets_ms: &[i64],
+        has_time: impl FnMut() -> bool,
+    ) -> exchange::Judged {
+        let mut judged = exchange::judge_each(&*self.policy, &self.config, replies, has_time);
+        exchange::void_failures_by_clock(&*self.policy, &self.config, replies, &mut judged.verdicts, offsets_ms);
         judged.log.iter().for_each(|line| log(Slot::Check, line));
         judged
     }

@@ -23,8 +23,13 @@ pub(crate) const LASTING_ROUNDS: u32 = 2;
 const VOID_DIVISOR: usize = 4;
 
 /// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
-pub(crate) const ROUND_ALERTS: [AlertCode; 4] =
-    [AlertCode::ChecksVoid, AlertCode::ChecksDisagree, AlertCode::CheckFaults, AlertCode::PoolEmpty];
+pub(crate) const ROUND_ALERTS: [AlertCode; 5] = [
+    AlertCode::ChecksVoid,
+    AlertCode::ChecksDisagree,
+    AlertCode::ChecksExcused,
+    AlertCode::CheckFaults,
+    AlertCode::PoolEmpty,
+];
 
 /// The advice for suspect rounds in which most checks fail.
 pub(crate) const SUSPECT_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
@@ -79,6 +84,7 @@ impl CheckWatch {
             problems.extend(many_void(state, *seat, columns));
             problems.extend(disagreement(state, checks, *seat, columns, merged.len()));
         }
+        problems.extend(common_cause(state, checked));
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
             problems.push(empty_pool(members));
@@ -125,6 +131,8 @@ fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert>
              round.interval_ms or a shorter checks.timeout_ms",
         ),
         (HostReason::WrongClock, "`pingward status` on that super shows which time is wrong"),
+        (HostReason::Inconclusive, "check the load of that super's uplink, and its clock"),
+        (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
         (HostReason::NoAuthorities, "install `ca-certificates` on that super or set SSL_CERT_FILE, and restart it"),
     ];
     let cure = cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason);
@@ -144,14 +152,33 @@ fn disagreement(state: &State, checks: &CheckReport, seat: Seat, columns: &Check
     verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed);
     let failed = verdicts.len();
     let verdict = commonest(&verdicts).filter(|_| failed >= 2 && 2 * failed > shared)?;
-    let row = checks.policy.and_then(|policy| state.policies.get(&policy));
-    let reason = verdict.text(row.map_or(&[][..], |row| &row.description.reasons));
-    let example = if reason.is_empty() { reason } else { format!("; commonest reason: {reason}") };
-    let name = super_name(state, seat);
+    let (name, example) = (super_name(state, seat), reason_clause(state, checks, verdict));
     let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
     let hint =
         "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service";
     Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
+}
+
+/// Failures that give no strike because other services show their cause too. In suspect rounds, another alert applies.
+fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<Alert> {
+    let excused = queue.iter().enumerate().filter(|(at, node)| checks.excused.get(*at) && state.has_common_cause(node));
+    let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
+    let (count, example) = (verdicts.len(), reason_clause(state, checks, commonest(&verdicts)?));
+    Some(AlertCode::ChecksExcused.alert(
+        format!(
+            "{count} of {} services fail without a strike, because the cause may be a common one{example}",
+            queue.len()
+        ),
+        "check the origin of the services, and the supers' clocks, network and certificate authorities. If the owners \
+         are at fault, run `pingward rounds accept`",
+    ))
+}
+
+/// The end of a summary with the text of the commonest reason; empty if the verdict has none.
+fn reason_clause(state: &State, checks: &CheckReport, verdict: Verdict) -> String {
+    let row = checks.policy.and_then(|policy| state.policies.get(&policy));
+    let reason = verdict.text(row.map_or(&[][..], |row| &row.description.reasons));
+    if reason.is_empty() { reason } else { format!("; commonest reason: {reason}") }
 }
 
 /// Faults on a minority of the replies. They cause no rollback, so the members with such replies would stay unknown.

@@ -70,7 +70,7 @@ async fn job(replies: &[&'static str]) -> Job {
     }
     let (meta, timeout_us) = (&cluster.state.meta, HANG.as_micros() as u64);
     let (policy, config, interval_us) = (Digest::of(b"check"), "{}".into(), timeout_us * 5 / 4);
-    let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us };
+    let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us, level: meta.level };
     let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
     Job {
         walk: CheckWalk::new(plan, &open, queue.clone(), Targets::of(&cluster.state, &queue), [7; 16], 0),
@@ -80,6 +80,7 @@ async fn job(replies: &[&'static str]) -> Job {
         filter: Filter { networks: vec![Network { address: ip, prefix: 32 }], ..Filter::default() },
         concurrency: CONCURRENT_CHECKS,
         is_clock_off: Arc::new(|| false),
+        clock_offsets_ms: Arc::new(Vec::new),
         ended: Arc::default(),
     }
 }

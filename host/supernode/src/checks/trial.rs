@@ -115,7 +115,7 @@ impl Trial {
             prober.exchange(self.transport, &endpoint, Some(&filter), seed, &request, self.timeout).await;
         let verdict = match reply {
             Ok(reply) => {
-                let mut judged = spawn_blocking(move || component.judge(&[reply], || true)).await.map_err(busy)?;
+                let mut judged = spawn_blocking(move || component.judge(&[reply], &[], || true)).await.map_err(busy)?;
                 judged.verdicts.pop().ok_or(HostReason::Fault)?
             }
             Err(verdict) => verdict,

@@ -72,6 +72,7 @@ pub(crate) fn run_engine(arguments: &str) -> Result<()> {
         transport: check.description.transport.context("the check has no transport")?,
         interval_us: settings.interval_ms * 1_000,
         timeout_us: settings.check_timeout_ms() * 1_000,
+        level: kernel::FeatureLevel::NEWEST,
     };
     let component: Arc<dyn Policy> = Arc::new(check.policy);
     let (cluster, streams) = connected_members(members.parse()?, service)?;
@@ -92,6 +93,7 @@ pub(crate) fn run_engine(arguments: &str) -> Result<()> {
             filter: filter.clone(),
             concurrency: CONCURRENT_CHECKS,
             is_clock_off: Arc::new(|| false),
+            clock_offsets_ms: Arc::new(Vec::new),
             ended: Arc::clone(&ended),
         });
         runtime.block_on(ended.notified());

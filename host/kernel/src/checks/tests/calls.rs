@@ -1,6 +1,6 @@
 use super::*;
 
-/// Asks for one request, traps on the status 500, and otherwise gives the status as its reason.
+/// Asks for one request, traps on the status 500, fails replies after 6 ms, and otherwise gives the status as its reason.
 struct Native(Description, Request);
 
 impl Native {
@@ -29,6 +29,7 @@ impl Policy for Native {
     fn judge_replies(&self, _: &str, replies: &[Reply]) -> Evaluation<Vec<Verdict>> {
         let judge = |reply: &Reply| match reply.status {
             500 => Err(Fault::new(FaultKind::Trap, "unreachable")),
+            _ if reply.sent_us > 6_000 => Ok(NOT_FOUND),
             reason => Ok(Verdict { reason, ..PASSED }),
         };
         Evaluation::native(replies.iter().map(judge).collect())
@@ -57,6 +58,15 @@ fn a_request_cannot_choose_its_host_or_hide_a_second_one() {
     ] {
         assert!(!is_valid(Transport::Https, request.clone(), 1), "{request:?}");
     }
+}
+
+#[test]
+fn a_failure_is_void_if_it_passes_by_another_possible_time() {
+    let check = Native::new(Transport::Http, Request::default());
+    let replies = [6_000, 8_000, 8_001].map(|sent_us| Reply { sent_us, ..Reply::default() });
+    let mut verdicts = exchange::judge_each(&check, "{}", &replies, || true).verdicts;
+    exchange::void_failures_by_clock(&check, "{}", &replies, &mut verdicts, &[5, -2]);
+    assert_eq!(verdicts, [PASSED, HostReason::TimeJumped.into(), NOT_FOUND]);
 }
 
 #[test]

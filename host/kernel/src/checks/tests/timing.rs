@@ -1,6 +1,8 @@
 use super::*;
 use crate::round::draw;
 
+const UNCERTAIN: Verdict = Verdict { outcome: CheckOutcome::Unknown, reason: 1, value: 0 };
+
 fn walk(world: &World, secret: u8) -> CheckWalk {
     let (state, open) = (&world.state, world.next_round());
     let targets = Targets::of(state, &state.queue);
@@ -41,9 +43,14 @@ fn each_member_is_checked_once_in_time_and_apart_from_its_ping() {
 #[test]
 fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
     let world = World::with_checks("enforce", "A");
-    for (verdict, late_us, expected) in
-        [(NOT_FOUND, 0, NOT_FOUND), (NOT_FOUND, 700_000, HostReason::Busy.into()), (PASSED, 700_000, PASSED)]
-    {
+    for (verdict, late_us, expected) in [
+        (NOT_FOUND, 0, NOT_FOUND),
+        (NOT_FOUND, 700_000, HostReason::Busy.into()),
+        (PASSED, 700_000, PASSED),
+        (NOT_FOUND, 200_000, NOT_FOUND),
+        (UNCERTAIN, 0, UNCERTAIN),
+        (UNCERTAIN, 200_000, HostReason::Busy.into()),
+    ] {
         let mut walk = walk(&world, 1);
         let (began_us, position) = next_check(&mut walk);
         assert!(walk.begin(position, LOOPBACK).unwrap().is_published);
@@ -51,6 +58,25 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
         walk.record(position, CheckResult { verdict, duration_us: (now_us - began_us) as u32 });
         assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected);
     }
+}
+
+#[test]
+fn inconclusive_replies_in_a_row_are_void_if_the_members_had_passed() {
+    let mut world = World::with_checks("enforce", "ABCDE");
+    let count = |world: &World, wanted: Verdict| {
+        let mut walk = walk(world, 1);
+        for verdict in [PASSED, UNCERTAIN, PASSED, UNCERTAIN, UNCERTAIN] {
+            let (_, position) = next_check(&mut walk);
+            walk.record(position, CheckResult { verdict, duration_us: 1 });
+        }
+        let now_us = walk.next_due_us();
+        walk.finish(now_us, |_| true).columns.results().filter(|result| result.verdict == wanted).count()
+    };
+    assert_eq!(count(&world, UNCERTAIN), 3);
+    world.check_round("ppppp");
+    assert_eq!(count(&world, HostReason::Busy.into()), 2);
+    world.raise_level(FeatureLevel::SIX);
+    assert_eq!((count(&world, UNCERTAIN), count(&world, HostReason::Inconclusive.into())), (1, 2));
 }
 
 #[test]

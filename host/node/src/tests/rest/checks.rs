@@ -76,6 +76,7 @@ impl Rig {
                         report.presence[at] = Presence::Unknown.code();
                         if outcome == CheckOutcome::Failed {
                             excused.set(at);
+                            report.facts[at] |= if verdict == NOT_FOUND { fact::COMMON_CAUSE } else { 0 };
                         }
                     }
                 }
@@ -322,4 +323,7 @@ async fn a_failure_without_a_strike_is_explained() {
     rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, STALE))).await;
     let suspect = ["down at once", "most checks of a super failed", "stays in the pool", "only if the service passes"];
     assert_says(&rig.read(&path(3, "")).await, &suspect);
+
+    rig.settle_excusing(&[(4, NOT_FOUND)], true).await;
+    assert_says(&rig.read(&path(4, "")).await, &[neutral, "no strike, because its cause may be a common one"]);
 }

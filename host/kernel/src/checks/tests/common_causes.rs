@@ -1,0 +1,138 @@
+use super::*;
+
+const LIMIT: i64 = 30;
+const AGE: u16 = 2;
+const OFFSET: u16 = 3;
+
+/// A cluster with rounds of 1 s, in which all members have passed.
+fn cluster(members: &str, level: FeatureLevel) -> World {
+    let mut world = World::with_checks("enforce", members);
+    if level > FeatureLevel::FIVE {
+        world.raise_level(level);
+    }
+    change_meta(&mut world, |meta| meta.settings.interval_ms = 1_000);
+    let mut row = world.state.policies[&policy("check")].clone();
+    let reasons = ["answered {number}", "{seconds} behind", "clock is {micros} off"];
+    row.description.reasons = reasons.map(String::from).into();
+    world.restore([RowWrite::Policy(policy("check"), Some(Box::new(row)))]);
+    world.check_round(&"p".repeat(members.len()));
+    world
+}
+
+fn change_meta(world: &mut World, change: impl FnOnce(&mut crate::Meta)) {
+    change(&mut world.state.meta);
+    let row = world.state.meta_row();
+    world.restore([row]);
+}
+
+fn measured(reason: u16, value: i64) -> CheckResult {
+    let outcome = if value.abs() <= LIMIT { CheckOutcome::Passed } else { CheckOutcome::Failed };
+    Verdict { outcome, reason, value }.into()
+}
+
+/// Settles a round with a result for each member from `A` on, and returns the members that are down in a trusted round.
+fn struck(world: &mut World, results: impl IntoIterator<Item = CheckResult>) -> String {
+    let queue = world.state.queue.clone();
+    let mut partial = checked(0, &"p".repeat(queue.len()));
+    for (member, result) in ('A'..).zip(results) {
+        if let Ok(at) = queue.binary_search(&node(&member.to_string())) {
+            partial.checks.as_mut().unwrap().columns.set(at, result);
+        }
+    }
+    world.settle_partial(partial);
+    let is_struck = |node: &&_| !world.state.meta.suspect && world.state.members[*node].hot.presence == Presence::Down;
+    queue.iter().filter(is_struck).map(|node| name(*node)).collect()
+}
+
+fn struck_by_ages<const N: usize>(world: &mut World, ages: [i64; N]) -> String {
+    struck(world, ages.map(|age| measured(AGE, age)))
+}
+
+/// The members with an `x` get the verdict, and the others pass.
+fn struck_by(world: &mut World, verdict: Verdict, letters: &str) -> String {
+    struck(world, letters.chars().map(|letter| if letter == 'x' { verdict } else { PASSED }.into()))
+}
+
+#[test]
+fn mirrors_get_no_strike_while_their_origin_stops_and_returns() {
+    for level in [FeatureLevel::FIVE, FeatureLevel::SIX] {
+        let mut world = cluster("ABCDEFGH", level);
+        let (mut synchronised, mut all, mut was_suspect) = ([0, -3, -6, -9, -12, -15, -18, -21], String::new(), false);
+        for now in 0..100 {
+            // The origin returns after 60 s. Each mirror tries every 24 s.
+            synchronised.iter_mut().filter(|at| now >= 60 && (now - **at) % 24 == 0).for_each(|at| *at = now);
+            all += &struck_by_ages(&mut world, synchronised.map(|at| now - at));
+            was_suspect |= world.state.meta.suspect;
+        }
+        if level == FeatureLevel::SIX {
+            assert_eq!((all.as_str(), was_suspect, world.pooled().len()), ("", true, 8));
+        } else {
+            assert!(all.contains('H'));
+        }
+    }
+}
+
+#[test]
+fn a_single_stale_mirror_is_struck_and_one_that_is_spared_is_not_in_the_pool() {
+    assert_eq!(struck_by_ages(&mut cluster("ABCD", FeatureLevel::SIX), [31, 7, 0, 5]), "A");
+    assert_eq!(struck_by_ages(&mut cluster("ABCD", FeatureLevel::SIX), [900, 31, 29, 28]), "A");
+    assert_eq!(struck_by_ages(&mut cluster("ABC", FeatureLevel::SIX), [900, 900, 0]), "AB");
+
+    // Among mirrors that are always old, it is spared until it is four times as old, and then has time to catch up.
+    let mut world = cluster("ABCD", FeatureLevel::SIX);
+    assert_eq!(struck_by_ages(&mut world, [31, 10, 10, 10]), "");
+    assert!(world.pooled() == "BCD" && world.state.has_common_cause(&node("A")));
+    assert_eq!((32..99).find(|age| struck_by_ages(&mut world, [*age, 10, 10, 10]) == "A"), Some(41 + 31 + 1));
+}
+
+#[test]
+fn the_error_of_a_supers_clock_excuses_only_offsets_in_its_direction() {
+    for sign in [1, -1] {
+        let offsets = [33, -33, 27, 27, 25, 21].map(|offset| measured(OFFSET, sign * offset));
+        assert_eq!(struck(&mut cluster("ABCDEF", FeatureLevel::SIX), offsets), "B");
+    }
+}
+
+#[test]
+fn a_timeout_is_excused_if_most_checks_are_slow() {
+    let timeout = CheckResult { verdict: HostReason::Timeout.with(250_000), duration_us: 250_000 };
+    for (duration_us, expected) in [(60_000, "A"), (70_000, "")] {
+        let passed = CheckResult { verdict: PASSED, duration_us };
+        assert_eq!(struck(&mut cluster("ABC", FeatureLevel::SIX), [timeout, passed, passed]), expected);
+    }
+}
+
+#[test]
+fn the_third_equal_failure_shows_a_common_cause_although_the_first_two_are_banned() {
+    for (verdict, expected) in
+        [(NOT_FOUND, ""), (HostReason::CertificateUntrusted.into(), ""), (HostReason::Refused.with(80), "C")]
+    {
+        let mut world = cluster("ABCDEFGH", FeatureLevel::SIX);
+        for letters in ["x-------", "xx------"] {
+            (0..4).for_each(|_| drop(struck_by(&mut world, verdict, letters)));
+        }
+        assert_eq!(world.state.members[&node("B")].hot.standing, Standing::Banned);
+        assert_eq!(struck_by(&mut world, verdict, "xxx-----"), expected);
+    }
+}
+
+#[test]
+fn an_excuse_ends_when_an_operator_accepts_or_after_a_week() {
+    let mut world = cluster("ABCDEFGH", FeatureLevel::SIX);
+    assert_eq!(struck_by(&mut world, NOT_FOUND, "xxx-----"), "");
+    world.operate("", Operation::AcceptRound).reply.unwrap();
+    assert_eq!(struck_by(&mut world, NOT_FOUND, "xxxx----"), "ABCD");
+
+    let mut world = cluster("ABCDEFGH", FeatureLevel::SIX);
+    change_meta(&mut world, |meta| meta.settings.interval_ms = 3_600_000);
+    assert_eq!((0..200).find(|_| struck_by(&mut world, NOT_FOUND, "xxx-----") == "ABC"), Some(7 * 24));
+}
+
+#[test]
+fn an_expired_certificate_is_excused_while_a_jump_of_the_only_clock_is_unconfirmed() {
+    let (mut world, expired) = (cluster("ABC", FeatureLevel::SIX), HostReason::CertificateExpired.into());
+    assert_eq!(struck_by(&mut world, expired, "x--"), "A");
+    let jump = crate::time::Jump { size_ms: 7_200_000, at_ms: world.now_ms, is_checked: false };
+    change_meta(&mut world, |meta| meta.time.get_or_insert_default().jumps.push(jump));
+    assert_eq!(struck_by(&mut world, expired, "x--"), "");
+}
