@@ -47,8 +47,8 @@ pub use alert_codes::{AlertCode, AlertScope};
 pub use approvals::{ApprovalsView, ApproverView, ApproversView, PolicyApproved};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
-    ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, PoolEntryView, PoolState, PoolView,
-    RoundChecks, ServiceView,
+    ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,
+    PoolState, PoolView, RoundChecks, ServiceView,
 };
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{

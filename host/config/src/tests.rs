@@ -437,6 +437,7 @@ fn every_changed_node_setting_is_reported() {
             "records.keep_bytes" | "records.keep_days" | "records.streams" => "7",
             "statements.accept_until_round" => "7",
             "follower.connect_port" | "service.port" => "9",
+            "follower.connect_from" => "\"ipv4\"",
             "follower.health_interval_ms" | "follower.health_timeout_ms" => "700",
             "service.path" | "service.name" => "\"other\"\nport = 9",
             "notify.webhook" => "\"https://chat.example.org/a\"",

@@ -215,7 +215,7 @@ groups:
           severity: warning
         annotations:
           summary: "A super fails most of the services that other supers pass."
-          description: "`pingward status` names it. Check its clock, its firewall and `checks.allow_ports`."
+          description: "`pingward status` names it. The cause is its clock or firewall, or services that lack IPv4 or IPv6."
       - alert: PingwardChecksExcused
         expr: |-
           max by (cluster) ((pingward_check_problems{kind="checks_excused"} and on (cluster, instance) pingward_leading == 1)) > 0
@@ -246,6 +246,16 @@ groups:
         annotations:
           summary: "The cluster has members and checks them, but the pool is empty."
           description: "`pingward explain NODE` shows why a member is not in the pool."
+      - alert: PingwardPoolOld
+        expr: |-
+          max by (cluster) ((pingward_check_problems{kind="pool_old"} and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No service passes, so the last pool stays."
+          description: "`pingward pool` shows since when, and why."
   - name: pingward-validators-and-statements
     rules:
       - alert: PingwardValidatorsMissing

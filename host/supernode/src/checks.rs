@@ -20,6 +20,7 @@ use kernel::checks::CheckMode;
 use kernel::checks::filter::Filter;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckResult;
+use kernel::checks::service::text_with_address;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckWalk};
 use kernel::policies::decide::Policy;
@@ -164,8 +165,16 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
     };
     let policy = checked.checks.policy.and_then(|policy| state.policies.get(&policy));
     let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
-    let results = checked.queue.binary_search(node).into_iter().flat_map(|at| checked.checks.by_seat(at));
-    let lines = results.map(|(seat, result)| check_line(super_name(state, seat), result, reasons));
+    let lines = checked.queue.binary_search(node).into_iter().flat_map(|at| {
+        // A member with only one address knows it.
+        let is_usual = |ip| state.members.get(node).is_some_and(|member| member.profile.is_endpoint_at(ip));
+        let names_addresses = checked.checks.addresses(at).any(|(_, ip)| !is_usual(ip));
+        checked.checks.by_seat(at).map(move |(seat, result)| {
+            let line = check_line(super_name(state, seat), result, reasons);
+            let tried = checked.checks.address_of(seat, at).filter(|_| names_addresses);
+            CheckLine { text: text_with_address(&line.text, tried), ..line }
+        })
+    });
     Some(OwnChecks { is_enforced: checked.checks.mode == CheckMode::Enforce, lines: lines.collect() })
 }
 

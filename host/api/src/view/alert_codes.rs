@@ -62,6 +62,7 @@ alert_codes! {
     ChecksExcused = "checks_excused", Cluster;
     CheckFaults = "check_faults", Cluster;
     PoolEmpty = "pool_empty", Cluster;
+    PoolOld = "pool_old", Cluster;
     ValidatorsMissing = "validators_missing", Cluster;
     BatchStuck = "batch_stuck", Cluster;
     StatementRefused = "statement_refused", Cluster;

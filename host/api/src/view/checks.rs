@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use kernel::checks::CheckMode;
+use kernel::checks::pool::{OldCause, OldPool};
 use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::{Endpoint, Host, Service};
@@ -224,7 +225,7 @@ pub enum PoolState {
     Current,
     /// `checks.mode` is `off`, so the list is empty.
     Off,
-    /// This super has no leader, or has settled no round for too long. The list is the last one that it knows.
+    /// The list is the last one that this super knows. The field `old` says since when, and why.
     Stale,
 }
 
@@ -239,17 +240,83 @@ impl PoolState {
     }
 }
 
+/// Why a list of the pool is old.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OldReason {
+    /// This super has no leader. Another super may have a current list.
+    NoLeader,
+    /// This super has settled no round for too long. Another super may have a current list.
+    NoRounds,
+    /// No service passed in the last round, and most of those in the pool failed.
+    AllFailed,
+    /// No service passed in the last round, and the supers could not check most of those in the pool.
+    Unchecked,
+    /// The list comes from a backup, and no service has passed since the restore.
+    Restored,
+}
+
+impl OldReason {
+    /// Whether all supers have the same old list, so that it is of no use to ask another one.
+    pub const fn is_shared(self) -> bool {
+        !matches!(self, Self::NoLeader | Self::NoRounds)
+    }
+
+    /// The reason for people.
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::NoLeader => "the super has no leader",
+            Self::NoRounds => "the super settles no rounds",
+            Self::AllFailed => "the services fail together, and none passes",
+            Self::Unchecked => "the supers can check no service",
+            Self::Restored => "the cluster was restored from a backup, and no service has passed yet",
+        }
+    }
+}
+
+/// The age of a list of the pool that the supers cannot renew.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OldPoolView {
+    /// The last round in which the list was renewed.
+    pub since_round: u64,
+    /// Time of that round's settlement, ms since 1970.
+    pub since_ms: u64,
+    /// `no_leader` or `no_rounds` for trouble of this super; `all_failed`, `unchecked` or `restored` for the cluster.
+    pub reason: OldReason,
+    /// The reason for people.
+    pub text: String,
+}
+
+impl OldPoolView {
+    /// Describes a list that was last renewed in a round, which was settled at `since_ms`.
+    pub fn new(since: RoundId, since_ms: u64, reason: OldReason) -> Self {
+        Self { since_round: since.0, since_ms, reason, text: reason.text().into() }
+    }
+
+    /// The age of the cluster's pool; `None` unless it is old.
+    pub fn of(state: &State) -> Option<Self> {
+        let OldPool { since, since_ms, cause } = state.old_pool()?;
+        let reason = match cause {
+            OldCause::AllFailed => OldReason::AllFailed,
+            OldCause::Unchecked => OldReason::Unchecked,
+            OldCause::Restored => OldReason::Restored,
+        };
+        Some(Self::new(since, since_ms, reason))
+    }
+}
+
 /// The checked endpoints that may get traffic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PoolView {
-    /// `current`; `off` if `checks.mode` is `off`; `stale` if this super has no leader, or has settled no round for too
-    /// long.
+    /// `current`; `off` if `checks.mode` is `off`; `stale` if the list is old.
     pub state: PoolState,
+    /// Since when and why the list is old; null unless `state` is `stale`.
+    pub old: Option<OldPoolView>,
     /// The last settled round, 0 before the first.
     pub round: u64,
     /// Time of its settlement, ms since 1970; null before the first round.
     pub settled_ms: Option<u64>,
-    /// The last round that was not suspect; null if there was none. Later rounds have changed no result in the pool.
+    /// The last round that was not suspect; null if there was none.
     pub trusted_round: Option<u64>,
     /// How the active check reaches the services: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
     pub transport: Option<Cow<'static, str>>,

@@ -10,7 +10,7 @@ use api::view::{PoolState, PoolView};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
-use commands::text::{Columns, field, pluralize, short};
+use commands::text::{Columns, field, pluralize, short, time};
 
 const OFF: &str = "checks are off";
 const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
@@ -58,12 +58,13 @@ fn route(class: Option<u32>) -> String {
 }
 
 fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
-    let remark = match (pool.state, pool.trusted_round) {
+    let remark = match (pool.state, &pool.old) {
         (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
-        (PoolState::Stale, _) => format!("this list may be old: {STALE}; {STALE_HINT}\n"),
-        (PoolState::Current, Some(trusted)) if trusted < pool.round => {
-            format!("the results are those of round {trusted}, because later rounds were suspect\n")
+        (PoolState::Stale, Some(old)) => {
+            let (round, at, why) = (old.since_round, time(old.since_ms), field(&old.text));
+            format!("this list is old, from round {round} at {at}: {why}; {STALE_HINT}\n")
         }
+        (PoolState::Stale, None) => format!("this list may be old: {STALE}; {STALE_HINT}\n"),
         (PoolState::Current, _) => String::new(),
     };
     let scope = class.map(|class| format!(" of class {class}")).unwrap_or_default();

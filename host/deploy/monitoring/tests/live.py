@@ -224,7 +224,7 @@ def check_cluster(lab):
     check_panels(lab)
     lab.services[0].close()
     lab.expect_alert("FollowerServiceFails", instance=lab.address("follower-1"))
-    lab.expect_alert("PoolEmpty")
+    lab.expect_alert("PoolOld")
 
     for name in ["super-1", "validator-1", "bootstrap-1"]:
         lab.kill(name)

@@ -36,7 +36,7 @@ pub const SEATS: u8 = 8;
 /// suffice for a full group of such supers.
 pub const SUPER_FOLLOWERS: u64 = 125_000;
 /// Most changed addresses in one partial report; the others follow in later rounds. Addresses are long, so members that
-/// all change theirs could otherwise make a report too large to send.
+/// all change theirs could otherwise make a report too large to send. The addresses of its checks have the same limit.
 pub const REPORT_ADDRESSES: usize = 2_048;
 /// Longest `address` in a pong and longest REST address in a hello, printable characters. Both are stored and shown,
 /// but never dialled.

@@ -19,10 +19,11 @@ use minicbor::{Decode, Encode};
 
 use super::CheckMode;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use crate::base::limits::REPORT_ADDRESSES;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::merge::bit;
-use crate::round::{Bits, PartialReport, Presence, Report, fact, rtt_code, rtt_us};
-use crate::{Digest, NodeId, RoundId, Seat, State};
+use crate::round::{Bits, Indexed, PartialReport, Presence, Report, fact, rtt_code, rtt_us};
+use crate::{Digest, FeatureLevel, Ip, NodeId, RoundId, Seat, State};
 
 /// Most trusted rounds in which a member's failures are excused until it passes again: those at both ends of an outage.
 pub const EXCUSED_ROUNDS: u8 = 2;
@@ -42,12 +43,22 @@ pub struct CheckColumns {
     /// As an [`rtt_code`]; 0 = none.
     #[n(3)]
     pub durations: Vec<u16>,
+    /// The addresses that were tried, ascending by position, for at most [`REPORT_ADDRESSES`] checks: those that failed at
+    /// an address, and those that passed at another than the published one. Always `None` below feature level 6.
+    #[n(4)]
+    pub addresses: Option<Vec<Indexed<Ip>>>,
 }
 
 impl CheckColumns {
     /// Columns for `len` members without results.
     pub fn unchecked(len: usize) -> Self {
-        Self { outcomes: vec![UNCHECKED; len], reasons: vec![0; len], values: vec![0; len], durations: vec![0; len] }
+        Self {
+            outcomes: vec![UNCHECKED; len],
+            reasons: vec![0; len],
+            values: vec![0; len],
+            durations: vec![0; len],
+            addresses: None,
+        }
     }
 
     /// The result of the member at a position; `None` if it was not checked.
@@ -55,6 +66,13 @@ impl CheckColumns {
         let outcome = CheckOutcome::from_code(*self.outcomes.get(at)?)?;
         let verdict = Verdict { outcome, reason: *self.reasons.get(at)?, value: *self.values.get(at)? };
         Some(CheckResult { verdict, duration_us: rtt_us(*self.durations.get(at)?) })
+    }
+
+    /// The address that was tried for the member at a position, if it was reported.
+    pub fn address(&self, at: usize) -> Option<Ip> {
+        let addresses = self.addresses.as_deref()?;
+        let found = addresses.binary_search_by_key(&at, |address| address.index as usize).ok()?;
+        Some(addresses.get(found)?.value)
     }
 
     /// Sets the result of the member at a position; does nothing beyond the end.
@@ -76,15 +94,22 @@ impl CheckColumns {
     }
 
     fn is_well_formed(&self, len: usize) -> bool {
+        let addresses = self.addresses.as_deref().unwrap_or_default();
         [self.outcomes.len(), self.reasons.len(), self.values.len(), self.durations.len()] == [len; 4]
+            && addresses.len() <= REPORT_ADDRESSES
+            && addresses.is_sorted_by(|a, b| a.index < b.index)
+            && addresses.last().is_none_or(|last| (last.index as usize) < len)
     }
 
-    /// Columns for `len` members, with the result that `result_at` returns for each position.
-    fn collect(len: usize, result_at: impl Fn(usize) -> Option<CheckResult>) -> Self {
+    /// The same columns for another queue of `len` members. `source` maps a position in that queue to one in these.
+    fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
         let mut columns = Self::unchecked(len);
-        for at in 0..len {
-            if let Some(result) = result_at(at) {
+        for (at, from) in (0..len).filter_map(|at| Some((at, source(at)?))) {
+            if let Some(result) = self.get(from) {
                 columns.set(at, result);
+            }
+            if let Some(value) = self.address(from) {
+                columns.addresses.get_or_insert_default().push(Indexed { index: at as u32, value });
             }
         }
         columns
@@ -192,10 +217,15 @@ impl CheckReport {
         };
         for (seat, checks) in partials.iter().filter_map(|partial| Some((partial.seat, partial.checks.as_ref()?))) {
             let is_current = Some(checks.policy) == policy;
-            let columns = CheckColumns::collect(len, |at| {
-                let result = checks.columns.get(to_base(at)?)?;
-                Some(if is_current { result } else { Verdict::from(HostReason::Replaced).into() })
-            });
+            let mut columns = checks.columns.select(len, &to_base);
+            if !is_current {
+                for at in 0..len {
+                    if columns.get(at).is_some() {
+                        columns.set(at, Verdict::from(HostReason::Replaced).into());
+                    }
+                }
+            }
+            columns.addresses.take_if(|_| !is_current || !state.has_level(FeatureLevel::SIX));
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
             let has_passed = |at| columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Passed);
@@ -223,8 +253,8 @@ impl CheckReport {
         faults > judged
     }
 
-    /// Whether the member's own reply has left a check without a result. A member can cause that, so it must not keep the
-    /// member in the pool, as a super's trouble does.
+    /// Whether the member's own reply has left a check without a result. A member can cause that, so it leaves the
+    /// pool at once.
     pub(crate) fn is_inconclusive(&self, at: usize) -> bool {
         self.by_seat(at).any(|(_, CheckResult { verdict, .. })| match HostReason::from_code(verdict.reason) {
             Some(reason) => reason == HostReason::Fault && self.fault.is_none(),
@@ -246,6 +276,16 @@ impl CheckReport {
     /// The result of the super on a seat for the member at a position.
     pub fn result_of(&self, seat: Seat, at: usize) -> Option<CheckResult> {
         self.seats.iter().find(|(other, _)| *other == seat)?.1.get(at)
+    }
+
+    /// The address that the super on a seat tried for the member at a position, if it reported one.
+    pub fn address_of(&self, seat: Seat, at: usize) -> Option<Ip> {
+        self.seats.iter().find(|(other, _)| *other == seat)?.1.address(at)
+    }
+
+    /// All reported addresses of the member at a position.
+    pub fn addresses(&self, at: usize) -> impl Iterator<Item = (Seat, Ip)> {
+        self.seats.iter().filter_map(move |(seat, columns)| Some((*seat, columns.address(at)?)))
     }
 
     /// One bit for each seat whose check of the member at a position has this outcome, and is not excused.
@@ -283,13 +323,12 @@ impl CheckReport {
 
     /// The same report for another queue of `len` members. `source` maps a position in that queue to one in this report.
     pub fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
-        let select = |columns: &CheckColumns| CheckColumns::collect(len, |at| columns.get(source(at)?));
         let [confirmed, excused] = [&self.confirmed, &self.excused].map(|bits| {
             let mut selected = Bits::zeros(len);
             (0..len).filter(|at| source(*at).is_some_and(|at| bits.get(at))).for_each(|at| selected.set(at));
             selected
         });
-        let seats = self.seats.iter().map(|(seat, columns)| (*seat, select(columns))).collect();
+        let seats = self.seats.iter().map(|(seat, columns)| (*seat, columns.select(len, &source))).collect();
         Self { seats, confirmed, excused, fault: self.fault.clone(), ..*self }
     }
 }

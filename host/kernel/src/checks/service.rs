@@ -7,6 +7,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use minicbor::{Decode, Encode};
 
+use super::pool::{Listing, Relapses};
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State};
@@ -120,6 +121,15 @@ impl fmt::Display for Host {
     }
 }
 
+/// The text of a check's result with the address that was tried, such as `answered 404, at [2001:db8::1]`.
+pub fn text_with_address(text: &str, tried: Option<Ip>) -> String {
+    match tried.map(Host::Ip) {
+        Some(host) if text.is_empty() => format!("at {host}"),
+        Some(host) => format!("{text}, at {host}"),
+        None => text.into(),
+    }
+}
+
 /// A service with its address.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Endpoint {
@@ -190,7 +200,7 @@ pub struct ServiceData {
     #[n(2)]
     pub since: RoundId,
     /// Whether this endpoint passed its last check that had a result in a trusted round; `None` before the first, and
-    /// after a reply that permitted no judgement.
+    /// after a reply that permitted no judgement. From feature level 6 on, the pool does not depend on it.
     #[n(3)]
     pub has_passed: Option<bool>,
     /// Number of trusted rounds in which it has failed since it last passed, up to the number that can be
@@ -200,14 +210,38 @@ pub struct ServiceData {
     /// `None` if it has passed since, and below feature level 6.
     #[n(5)]
     pub failure: Option<super::common_cause::Failure>,
+    /// Its place in the pool. Always `None` below feature level 6, as is the next field.
+    #[n(6)]
+    pub listing: Option<Listing>,
+    #[n(7)]
+    pub relapses: Option<Relapses>,
 }
 
 impl Profile {
-    /// The endpoint that the pool publishes: the approved one, or the declared service at the address of the last hello.
+    /// The endpoint that the pool publishes: the approved one, or the declared service at its address.
     pub fn endpoint(&self) -> Option<Endpoint> {
         let data = self.service.as_deref()?;
-        let declared = || Some(Endpoint { host: Host::Ip(self.ip), service: data.declared.clone()? });
+        let declared = || Some(Endpoint { host: Host::Ip(self.service_ip()), service: data.declared.clone()? });
         data.approved.clone().or_else(declared)
+    }
+
+    /// The address of the declared service: that at which it is listed, or else that of the last hello.
+    pub(super) fn service_ip(&self) -> Ip {
+        self.listing().and_then(|listing| listing.ip).unwrap_or(self.ip)
+    }
+
+    /// Whether its endpoint has this address, and not another one or a name.
+    pub fn is_endpoint_at(&self, ip: Ip) -> bool {
+        self.endpoint().is_some_and(|endpoint| endpoint.host == Host::Ip(ip))
+    }
+
+    pub(super) fn listing(&self) -> Option<Listing> {
+        self.service.as_deref()?.listing
+    }
+
+    /// The first round in which a pass can list it again after wrong replies; `None` if it has not passed since, or had none.
+    pub fn pool_return_round(&self) -> Option<RoundId> {
+        self.service.as_deref()?.relapses?.return_round()
     }
 
     /// The service of its last hello.
@@ -233,7 +267,20 @@ impl Profile {
         if self.endpoint() != before
             && let Some(data) = &mut self.service
         {
-            (data.since, data.has_passed) = (settled, None);
+            (data.since, data.has_passed, data.listing) = (settled, None, None);
+        }
+    }
+
+    /// Changes its place in the pool. That may move the endpoint, to an address that the open rounds do not expect.
+    pub(super) fn set_listing(&mut self, settled: RoundId, listing: Option<Listing>, relapses: Option<Relapses>) {
+        let before = self.endpoint();
+        if let Some(data) = &mut self.service {
+            (data.listing, data.relapses) = (listing, relapses);
+        }
+        if self.endpoint() != before
+            && let Some(data) = &mut self.service
+        {
+            data.since = settled;
         }
     }
 }

@@ -8,7 +8,7 @@ use super::result::CheckOutcome;
 use super::service::ServiceData;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::{Presence, Report, fact};
-use crate::{ClusterEvent, Effects, Mode, RoundRecord, SlotRecord, State};
+use crate::{ClusterEvent, Effects, FeatureLevel, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the queue changes.
@@ -32,6 +32,9 @@ impl State {
         self.store_answers(report, fx);
         if !is_suspect {
             self.store_results(checks, fx);
+        }
+        if self.has_level(FeatureLevel::SIX) {
+            self.renew_pool(checks, record, fx);
         }
         if fx.mode == Mode::Stored {
             let (round, queue) = (report.round, self.queue.clone());
@@ -77,10 +80,14 @@ impl State {
     /// Forgets all results when checks are turned off, so that old results never return to the pool.
     pub(crate) fn forget_checks(&mut self, fx: &mut Effects) {
         let settled = self.meta.settled;
+        self.meta.pool_renewal = None;
+        let has_result =
+            |data: &ServiceData| data.has_passed.is_some() || data.listing.is_some() || data.relapses.is_some();
         for (node, member) in self.members.iter_mut() {
-            if member.profile.service.as_ref().is_some_and(|data| data.has_passed.is_some())
+            if member.profile.service.as_deref().is_some_and(has_result)
                 || member.profile.without_service_since.is_some()
             {
+                member.profile.set_listing(settled, None, None);
                 member.profile.without_service_since = None;
                 member.profile.change_service(settled, |_, data| data.has_passed = None);
                 fx.store_profile(*node, member);

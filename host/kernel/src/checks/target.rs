@@ -6,17 +6,20 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use super::result::{HostReason, Verdict};
+use super::report::CheckColumns;
+use super::result::{CheckOutcome, HostReason, Verdict};
 use super::service::{Endpoint, Host, Service};
+use crate::base::limits::REPORT_ADDRESSES;
 use crate::members::{ABSENCE_COUNTED, Member};
-use crate::{NodeId, State};
+use crate::round::Indexed;
+use crate::{FeatureLevel, Ip, NodeId, State};
 
 /// The endpoint of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     pub endpoint: Endpoint,
-    /// Whether this is the endpoint that the pool would publish. It is not if the follower's last hello came from another
-    /// address than its connection to this super.
+    /// Whether this is the endpoint that the pool would publish. It may not be if the follower connects to the supers
+    /// from several addresses.
     pub is_published: bool,
 }
 
@@ -26,6 +29,8 @@ pub struct Targets {
     services: Vec<Option<KnownService>>,
     /// The position of the member to which each address and port belongs.
     holders: BTreeMap<(Host, u16), usize>,
+    /// The address that was tried for each position; `None` below feature level 6, where reports have no addresses.
+    tried: Option<Vec<Option<Ip>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -33,6 +38,7 @@ struct KnownService {
     endpoint: Endpoint,
     is_approved: bool,
     has_passed: bool,
+    is_listed: bool,
 }
 
 impl Targets {
@@ -46,6 +52,7 @@ impl Targets {
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
                     has_passed: member.profile.has_passed(),
+                    is_listed: member.profile.listing().is_some(),
                 }
             }));
         }
@@ -56,7 +63,36 @@ impl Targets {
                 holders.entry((endpoint.host.clone(), endpoint.service.port)).or_insert(position);
             }
         }
-        Self { services, holders }
+        let tried = state.has_level(FeatureLevel::SIX).then(|| alloc::vec![None; queue.len()]);
+        Self { services, holders, tried }
+    }
+
+    pub(super) fn note_tried(&mut self, position: usize, ip: Ip) {
+        if let Some(tried) = self.tried.as_mut().and_then(|tried| tried.get_mut(position)) {
+            *tried = Some(ip);
+        }
+    }
+
+    /// The addresses for these results. If there are too many, those come first that bring a member into the pool.
+    pub(super) fn tried_addresses(&self, results: &CheckColumns) -> Option<Vec<Indexed<Ip>>> {
+        let priority = |at: usize, ip: Ip| {
+            let (service, verdict) = (self.services.get(at)?.as_ref()?, results.get(at)?.verdict);
+            let is_about_address = [HostReason::AddressNotAllowed.code(), HostReason::NoRoute.code()];
+            match verdict.outcome {
+                CheckOutcome::Passed if service.is_approved || service.endpoint.host == Host::Ip(ip) => None,
+                CheckOutcome::Passed if !service.is_listed => Some(0_u8),
+                CheckOutcome::Failed => Some(1),
+                CheckOutcome::Passed => Some(2),
+                CheckOutcome::Unknown => is_about_address.contains(&verdict.reason).then_some(3),
+            }
+        };
+        let tried = self.tried.as_deref()?.iter().enumerate();
+        let mut found: Vec<_> = tried.filter_map(|(at, ip)| Some((priority(at, (*ip)?)?, at as u32, (*ip)?))).collect();
+        found.sort_unstable();
+        found.truncate(REPORT_ADDRESSES);
+        found.sort_unstable_by_key(|(_, index, _)| *index);
+        let addresses: Vec<_> = found.into_iter().map(|(_, index, value)| Indexed { index, value }).collect();
+        Some(addresses).filter(|addresses| !addresses.is_empty())
     }
 
     /// Whether the member at a position passed its last check.

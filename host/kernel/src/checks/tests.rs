@@ -21,6 +21,7 @@ use crate::{
 mod calls;
 mod common_causes;
 mod merging;
+mod pool;
 mod rounds;
 mod timing;
 
@@ -90,7 +91,11 @@ impl World {
     }
 
     fn settle_partial(&mut self, partial: PartialReport) -> Outcome {
-        let report = merge::merge(&self.state, &self.next_round(), &self.state.queue, &[partial]);
+        self.settle_partials(&[partial])
+    }
+
+    fn settle_partials(&mut self, partials: &[PartialReport]) -> Outcome {
+        let report = merge::merge(&self.state, &self.next_round(), &self.state.queue, partials);
         let having = |presence| {
             let members = self.state.queue.iter().enumerate();
             members.filter(|(at, _)| report.presence(*at) == presence).map(|(_, node)| *node).collect()

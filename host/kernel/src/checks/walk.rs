@@ -27,6 +27,7 @@ use super::CheckMode;
 use super::exchange::{Seed, Transport};
 use super::report::{CheckColumns, PartialChecks};
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use super::service::Host;
 use super::target::{Target, Targets};
 use crate::base::hasher::Hasher;
 use crate::base::limits::VOID_LAG_DIVISOR;
@@ -221,7 +222,15 @@ impl CheckWalk {
             Ok(_) => self.checks.unpublished.push(position),
             Err(verdict) => self.record(position, (*verdict).into()),
         }
+        if let Ok(Host::Ip(ip)) = selected.as_ref().map(|target| &target.endpoint.host) {
+            self.note_address(position, (*ip).into());
+        }
         selected.ok()
+    }
+
+    /// Notes the address that a check tried last. Only a target with a name needs this call.
+    pub fn note_address(&mut self, position: u32, address: IpAddr) {
+        self.targets.note_tried(position as usize, address.into());
     }
 
     /// Stores the result of a check. Only the first result for a member counts.
@@ -281,6 +290,7 @@ impl CheckWalk {
             [self.failures_without_pass_before(order.clone()), self.failures_without_pass_before(order.rev())].concat();
         unconfirmed.sort_unstable();
         unconfirmed.dedup();
+        self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
         PartialChecks { unconfirmed, ..self.checks }
     }
 

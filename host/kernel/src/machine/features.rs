@@ -86,6 +86,7 @@
 //! From level 6 on:
 //!
 //! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
+//! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 
 use alloc::string::ToString;
 use core::fmt;
@@ -188,6 +189,7 @@ impl State {
                 self.meta.file_owner = self.only_super();
             }
             self.restart_high_sequences(from, fx);
+            self.start_listings(from, fx);
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
             fx.add_change(ChangeLogEntry { now_ms, ..change });
         }

@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::shared::Shared;
+use crate::checks::pool::Renewal;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
 use crate::operator::idempotency::AnsweredRequest;
@@ -179,6 +180,9 @@ pub struct Meta {
     /// The supers that have proposed forged commands, the latest first; `None` if none has.
     #[n(43)]
     pub forgeries: Option<Vec<Forgery>>,
+    /// `None` until a service passes its check, as always below [`FeatureLevel::SIX`].
+    #[n(44)]
+    pub pool_renewal: Option<Renewal>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

@@ -14,7 +14,7 @@ use crate::checks::result::CheckResult;
 use crate::policies::decide::Slot;
 use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
 use crate::{
-    Answer, Digest, Effects, FeatureLevel, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,
+    Answer, Digest, Effects, FeatureLevel, Ip, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,
     SlotRecord, Standing, State,
 };
 
@@ -105,6 +105,9 @@ pub struct CheckGrounds {
     /// Whether it failed, and the failure was [excused](crate::checks::report).
     #[n(4)]
     pub is_excused: bool,
+    /// The addresses that the supers tried; `None` if they reported none.
+    #[n(5)]
+    pub addresses: Option<Vec<(Seat, Ip)>>,
 }
 
 impl Grounds {
@@ -142,6 +145,7 @@ impl Grounds {
                 results: checks.by_seat(at).collect(),
                 texts: Vec::new(),
                 is_excused: checks.excused.get(at),
+                addresses: Some(checks.addresses(at).collect::<Vec<_>>()).filter(|tried| !tried.is_empty()),
             }),
         }
     }

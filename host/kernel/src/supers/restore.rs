@@ -7,6 +7,7 @@
 //! Nodes follow the cluster automatically. The new cluster lists the genesis of each earlier incarnation. A node that
 //! finds its own genesis in the list knows that this cluster continues its own. The restore removes all members from
 //! the queue, as a goodbye does, so that they are not judged before they return. Their return does not count as a join.
+//! The pool stays, as an old one, until a service passes again.
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
@@ -80,6 +81,8 @@ impl State {
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);
         self.restart_high_sequences(level_before, fx);
+        self.start_listings(level_before, fx);
+        self.keep_restored_pool(fx);
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
         let earlier_sets = if restore.level >= FeatureLevel::ONE {
             self.detach_members(fx);

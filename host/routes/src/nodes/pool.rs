@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use api::problem::Problem;
-use api::view::{PoolEntryView, PoolState, PoolView, nonzero_round};
+use api::view::{OldPoolView, OldReason, PoolEntryView, PoolState, PoolView, nonzero_round};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use kernel::State as Cluster;
@@ -12,7 +12,7 @@ use kernel::checks::CheckMode;
 use kernel::checks::pool::PoolEntry;
 use kernel::checks::service::Endpoint;
 use kernel::policies::decide::Slot;
-use kernel::{Digest, LogIndex, NodeId};
+use kernel::{Digest, LogIndex, NodeId, RoundId};
 use parking_lot::Mutex;
 use rest::input::{QueryParams, ReadLevel};
 use rest::tag::IfNoneMatch;
@@ -175,7 +175,7 @@ pub enum PoolAnswer {
 
 /// Returns the checked endpoints that may get traffic, all in one response.
 ///
-/// The `ETag` covers the entries, `state` and `transport`, but not the round. In every format, the header
+/// The `ETag` covers the entries, `state`, `old` and `transport`, but not the round. In every format, the header
 /// `Pingward-Pool` has the `state`. A super that is cut off answers `no_leader`, or with `read=local` a `stale` list.
 #[utoipa::path(get, path = "/v1/pool", tag = "read",
     params(PoolQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
@@ -195,7 +195,7 @@ pub async fn pool(
         let ReadResponse { applied, body: (snapshot, view), .. } = part.group.read(|state| freshness.read(state, read));
         let listing = snapshot.listing();
         let entries_digest = listing.digests.get(&class).map(ToString::to_string);
-        let (state, tag) = (view.state, digest(&(format, view.state, &view.transport, entries_digest)));
+        let (state, tag) = (view.state, digest(&(format, view.state, &view.old, &view.transport, entries_digest)));
         let entries = listing.entries.iter().filter(|entry| class.is_none_or(|class| class == entry.class));
         let body = if known.has(&tag.into()) { Rendered::text(String::new()) } else { render(format, view, entries) };
         let read = ReadResponse { freshness, applied, body: (tag, body) };
@@ -210,13 +210,20 @@ fn without_entries(state: &Cluster, has_leader: bool, now_ms: u64) -> PoolView {
     let stale_ms = state.round_end_ms(meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
     let is_late = settled_ms.is_some() && now_ms > stale_ms;
     let transport = state.active(Slot::Check).and_then(|(_, row)| row.description.transport);
+    let is_on = state.check_mode() != CheckMode::Off;
+    let own_trouble =
+        if has_leader { (is_on && is_late).then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) };
+    let shared = OldPoolView::of(state);
+    let (since, since_ms) =
+        shared.as_ref().map_or((meta.settled, meta.settled_ms), |old| (RoundId(old.since_round), old.since_ms));
+    let old = own_trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
     PoolView {
-        state: match state.check_mode() {
-            _ if !has_leader => PoolState::Stale,
-            CheckMode::Off => PoolState::Off,
-            CheckMode::Observe | CheckMode::Enforce if is_late => PoolState::Stale,
-            CheckMode::Observe | CheckMode::Enforce => PoolState::Current,
+        state: match old {
+            Some(_) => PoolState::Stale,
+            None if is_on => PoolState::Current,
+            None => PoolState::Off,
         },
+        old,
         round: meta.settled.0,
         settled_ms,
         trusted_round: nonzero_round(meta.trusted),

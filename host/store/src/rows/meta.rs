@@ -139,6 +139,7 @@ mod tests {
             approvers: None,
             key_replacements: None,
             forgeries: None,
+            pool_renewal: None,
         }
     }
 

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, OldPoolView};
 use kernel::checks::CheckMode;
+use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::policies::decide::Slot;
@@ -23,12 +24,13 @@ pub(crate) const LASTING_ROUNDS: u32 = 2;
 const VOID_DIVISOR: usize = 4;
 
 /// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
-pub(crate) const ROUND_ALERTS: [AlertCode; 5] = [
+pub(crate) const ROUND_ALERTS: [AlertCode; 6] = [
     AlertCode::ChecksVoid,
     AlertCode::ChecksDisagree,
     AlertCode::ChecksExcused,
     AlertCode::CheckFaults,
     AlertCode::PoolEmpty,
+    AlertCode::PoolOld,
 ];
 
 /// The advice for suspect rounds in which most checks fail.
@@ -82,13 +84,14 @@ impl CheckWatch {
         let mut problems = Vec::new();
         for (seat, columns) in &checks.seats {
             problems.extend(many_void(state, *seat, columns));
-            problems.extend(disagreement(state, checks, *seat, columns, merged.len()));
+            problems.extend(disagreement(state, checked, *seat, columns));
         }
         problems.extend(common_cause(state, checked));
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
             problems.push(empty_pool(members));
         }
+        problems.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
         let with_rounds = |alert: Alert| {
             let before = self.problems.iter().find(|(other, _)| other.is_same_problem(&alert));
             (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
@@ -138,11 +141,17 @@ fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert>
     let cure = cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason);
     let summary =
         format!("{} of {all} checks by {name} do not count; commonest reason: {}", void.len(), verdict.text(&[]));
-    Some(AlertCode::ChecksVoid.alert(summary, cure.map_or("see the log of that super", |(_, cure)| cure)).about(name))
+    let hint = format!(
+        "{}. Meanwhile its members get no strike for a failed check. Those that pass nowhere for {PASS_ROUNDS} rounds leave \
+         the pool, unless nobody passes",
+        cure.map_or("see the log of that super", |(_, cure)| cure)
+    );
+    Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
 }
 
 /// A super that fails at least two, and more than half, of the members that other supers pass.
-fn disagreement(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns, len: usize) -> Option<Alert> {
+fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+    let (checks, len) = (&checked.checks, checked.queue.len());
     let passes_elsewhere = |at: &usize| {
         checks.by_seat(*at).any(|(other, result)| other != seat && result.verdict.outcome == CheckOutcome::Passed)
     };
@@ -154,8 +163,22 @@ fn disagreement(state: &State, checks: &CheckReport, seat: Seat, columns: &Check
     let verdict = commonest(&verdicts).filter(|_| failed >= 2 && 2 * failed > shared)?;
     let (name, example) = (super_name(state, seat), reason_clause(state, checks, verdict));
     let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
-    let hint =
-        "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service";
+    let passes_at_other_address = |at: &usize| {
+        let Some(tried) = columns.address(*at) else { return false };
+        let member = checked.queue.get(*at).and_then(|node| state.members.get(node));
+        let is_published = member.is_some_and(|member| member.profile.is_endpoint_at(tried));
+        let mut passes = checks.by_seat(*at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+        let is_approved = member.is_some_and(|member| member.profile.approved_endpoint().is_some());
+        !is_approved
+            && passes.any(|(other, _)| checks.address_of(other, *at).map_or(!is_published, |passed| passed != tried))
+    };
+    let has_failed = |at: &usize| columns.get(*at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Failed);
+    let hint = if 2 * (0..len).filter(has_failed).filter(passes_at_other_address).count() > failed {
+        "the members connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
+         pass. Owners can serve at both, or set `follower.connect_from`. If they serve at both, check that super's firewall"
+    } else {
+        "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service"
+    };
     Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
 }
 
@@ -197,6 +220,13 @@ fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
     AlertCode::PoolEmpty.alert(
         format!("the pool is empty; members in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
         "`pingward explain NODE` shows why a member is not in the pool",
+    )
+}
+
+fn old_pool(old: &OldPoolView) -> Alert {
+    AlertCode::PoolOld.alert(
+        format!("the pool is old, from round {}: {}", old.since_round, old.text),
+        "clients may be sent to dead services until one passes again; `pingward explain NODE` shows a member's checks",
     )
 }
 

@@ -38,6 +38,7 @@ fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> Part
     let checks = check.map(|verdict| {
         let mut columns = CheckColumns::unchecked(members);
         own.clone().for_each(|at| columns.set(at, CheckResult { verdict, duration_us: 50_000 }));
+        columns.addresses = misbehaves.then(|| last(members, REPORT_ADDRESSES, &kernel::Ip::V6([1; 16])));
         let listed: Vec<u32> = (members - misbehaving..members).map(|at| at as u32).collect();
         PartialChecks {
             policy: Digest::of(b""),

@@ -81,7 +81,7 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.click(".notice a", "Show the reasons");
     tab.see(ROW, MARKUP);
     tab.open(api, "pool");
-    tab.see(".notice", "Suspect rounds do not change the pool");
+    tab.see(".notice", "This list is old");
     tab.see("td", "follower-1");
 
     tab.open(api, "policies/check");

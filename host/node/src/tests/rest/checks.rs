@@ -154,9 +154,17 @@ async fn the_tag_of_the_pool_changes_only_with_the_selected_entries() {
 }
 
 #[tokio::test]
-async fn a_client_can_tell_an_empty_pool_from_one_that_is_off() {
+async fn a_client_can_tell_an_old_pool_from_an_empty_one_and_one_that_is_off() {
     let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    let current = rig.get("/v1/pool").await;
     rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, NOT_FOUND))).await;
+    let (old, before) = (rig.get_unless("/v1/pool", &current).await.json(), current.json());
+    assert_eq!(
+        json!([old["state"], old["old"]["reason"], old["old"]["since_round"], old["entries"]]),
+        json!(["stale", "all_failed", before["round"], before["entries"]])
+    );
+    rig.set_mode("off").await;
+    rig.set_mode("observe").await;
     let empty = rig.get("/v1/pool").await;
     assert_eq!(json!([empty.json()["state"], empty.json()["entries"]]), json!(["current", []]));
     rig.set_mode("off").await;
@@ -315,7 +323,10 @@ async fn a_failure_without_a_strike_is_explained() {
     let neutral = "The node answered, but the round counts neither for nor against it.";
     assert_says(&rig.read(&path(1, "")).await, &[neutral, "no strike yet", "Its service is not in the pool."]);
     let void = "'s check did not count: the super was overloaded or delayed.";
-    assert_says(&rig.read(&path(2, "")).await, &[neutral, void, "Its service is in the pool."]);
+    assert_says(
+        &rig.read(&path(2, "")).await,
+        &[neutral, void, "Its service is in the pool.", "is 127.0.0.2:80/debian."],
+    );
     let earlier = rig.read(&path(1, &format!("?round={observed}"))).await;
     assert_says(&earlier, &first);
     assert_says(&earlier, &["In round 6, ", "'s check failed after 2.0 ms: 3 days behind"]);

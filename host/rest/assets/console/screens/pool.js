@@ -1,7 +1,7 @@
 // The checked endpoints that may get traffic.
 
 import { html } from "../vendor/preact.js";
-import { NONE, count, number } from "../lib/format.js";
+import { NONE, count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { Card, Facts, Loaded, Notice, Page, Search, Select, Stat, code, nodeLink } from "../parts/basics.js";
@@ -24,20 +24,16 @@ const COLUMNS = {
 };
 const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
 
-function StateNotice({ pool, status }) {
+function StateNotice({ pool }) {
   if (pool.state === "off") {
     return html`<${Notice} tone="info" title="Checks are off, so the pool is empty">
       <a href="#/policies/check">Choose a check</a><a href="#/settings?q=checks.mode">Turn checks on</a>
     <//>`;
   }
-  if (pool.state === "stale") {
-    return html`<${Notice} tone="warn" title="This list may be out of date"
-      hint="This super has no leader, or settles no rounds. The list is that of round ${pool.round}." />`;
-  }
   return (
-    status.suspect_rounds > 0 &&
-    html`<${Notice} tone="warn" title="Suspect rounds do not change the pool"
-      hint="It has the results of round ${number(pool.trusted_round)}, even for nodes that have failed since." />`
+    pool.old &&
+    html`<${Notice} tone="warn" title="This list is old"
+      hint="It is that of round ${number(pool.old.since_round)} (${time(pool.old.since_ms)}), because ${pool.old.text}." />`
   );
 }
 
@@ -91,7 +87,7 @@ export default function Pool({ status, query }) {
   return html`<${Page} title="Pool" about=${about} actions=${actions}>
     <${Loaded} from=${pool}>
       ${(data) => html`
-        <${StateNotice} pool=${data} status=${status} />
+        <${StateNotice} pool=${data} />
         ${checks && html`<${Stats} size=${data.entries.length} last=${checks.last} />`}
         <${Endpoints} entries=${data.entries} search=${search} wantedClass=${wantedClass} />
         <${Uses} wantedClass=${wantedClass} />`}

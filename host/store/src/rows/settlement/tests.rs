@@ -21,6 +21,7 @@ fn settlement(members: usize, changes: usize) -> Settle {
         reasons: vec![0; members],
         values: vec![-1; members],
         durations,
+        addresses: None,
     };
     let (signed, row) = (settle.partials.remove(0), settle.report.seats.remove(0));
     let mut report_checks = CheckReport::default();

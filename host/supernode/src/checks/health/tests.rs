@@ -83,6 +83,18 @@ fn a_super_is_named_only_if_it_fails_most_of_what_others_pass() {
 }
 
 #[test]
+fn failures_at_another_address_are_not_blamed_on_the_super() {
+    let state = state("observe");
+    let mut checked = round(&state, 1, &[[HostReason::Refused.with(80); 4], [PASSED; 4]]);
+    let hint =
+        |checked: &CheckedRound| disagreement(&state, checked, Seat(0), &checked.checks.seats[0].1).unwrap().hint;
+    assert!(hint(&checked).contains("clock"));
+    let tried = (0..4).map(|index| kernel::round::Indexed { index, value: kernel::Ip::V6([1; 16]) });
+    checked.checks.seats[0].1.addresses = Some(tried.collect());
+    assert!(hint(&checked).contains("`follower.connect_from`"));
+}
+
+#[test]
 fn faults_on_a_few_replies_are_an_alert() {
     let found = alerts(&[[HostReason::Fault.into(), PASSED, PASSED, PASSED]]);
     assert_eq!(found.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), ["check_faults"]);
