@@ -64,6 +64,12 @@ pub enum DialError {
         /// The system's error.
         source: io::Error,
     },
+    /// The connection was accepted, but the TLS handshake timed out.
+    #[error("{address} accepts connections, but does not answer in time; it may be overloaded or paused")]
+    Stalled {
+        /// The super's `host:port`.
+        address: String,
+    },
     /// The super's key differs from the one in the config.
     #[error(
         "{address} has the key {presented}, but the config names {expected}; if that super really has a new key, \
@@ -153,7 +159,7 @@ async fn open_tls(
     let handshake =
         timeout(within, TlsConnector::from(client_tls.config.clone()).connect(client_tls.name.clone(), socket)).await;
     let unreachable = |source| DialError::Connect { address: address.clone(), source };
-    let stream = match handshake.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+    let stream = match handshake.map_err(|_| DialError::Stalled { address: address.clone() })? {
         Ok(stream) => stream,
         Err(source) => {
             let expected = to.key.or(known_key);

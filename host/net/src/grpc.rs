@@ -9,7 +9,7 @@ mod peer;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -196,8 +196,14 @@ async fn handshake(gate: &Gate, acceptor: &TlsAcceptor, socket: TcpStream) -> Op
         gate.count_rejected();
         return None;
     }
-    let _permit = gate.acquire_handshake().await?;
-    match timeout(gate.limits().handshake_timeout, acceptor.accept(socket)).await {
+    let slot = gate.acquire_handshake(&socket).await?;
+    // The slot covers the answer to the client's first message, and one turn of all other tasks. So handshakes that
+    // have begun go first, and a client that is far away or stalls occupies no slot.
+    let releasing = async move {
+        tokio::task::yield_now().await;
+        drop(slot);
+    };
+    match join(timeout(gate.limits().handshake_timeout, acceptor.accept(socket)), releasing).await.0 {
         Ok(Ok(tls)) => match tls::peer(tls.get_ref().1) {
             Ok(node) => return Some((Box::new(tls), node)),
             Err(error) => tracing::debug!(%error, "TLS handshake without a valid key"),

@@ -12,6 +12,7 @@ pub mod http;
 pub mod proxy;
 
 mod half_close;
+mod handshakes;
 mod https;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,12 +26,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use handshakes::{HandshakeQueue, HandshakeSlot};
 use proxy::TrustedProxies;
 
 /// Pause after `accept` failed for lack of descriptors or memory. Other connections can close meanwhile. The pause is
@@ -58,7 +60,7 @@ pub struct Limits {
     /// are the addresses of supers and of trusted proxies. REST requests over HTTP/2 count too, and so do all requests
     /// of a client behind a trusted proxy.
     pub per_address: usize,
-    /// Concurrent TLS handshakes. Each costs about 0.4 ms of CPU time.
+    /// TLS handshakes that begin at once. Each costs about 0.4 ms of CPU time, for which all other work waits.
     pub handshakes: usize,
     /// Timeout for a free handshake slot, and again for the handshake itself.
     pub handshake_timeout: Duration,
@@ -74,14 +76,14 @@ impl Limits {
     pub const HTTP: Self = Self {
         connections: 1_000,
         per_address: 64,
-        handshakes: 64,
+        handshakes: 8,
         handshake_timeout: Duration::from_secs(5),
         first_bytes_timeout: Duration::from_secs(5),
         write_timeout: Duration::from_secs(20),
     };
     /// Limits for nodes. Many share an address behind one router or in one data centre. A super takes its
     /// number of connections from its [`capacity`].
-    pub const GRPC: Self = Self { connections: 20_000, per_address: 256, handshakes: 256, ..Self::HTTP };
+    pub const GRPC: Self = Self { connections: 20_000, per_address: 256, ..Self::HTTP };
 
     /// Lowers the limit of connections to the number of `descriptors` that the process may open, minus `others`,
     /// the number reserved for other listeners. The limit is never below 16, so that an operator can still connect.
@@ -106,7 +108,7 @@ pub struct Gate {
     limits: Limits,
     proxies: TrustedProxies,
     open: Mutex<OpenConnections>,
-    handshakes: Semaphore,
+    handshakes: HandshakeQueue,
     /// Connections that were rejected or sent nothing, for `/metrics`.
     rejected: Counter,
     overloaded: AtomicU64,
@@ -129,7 +131,7 @@ impl Gate {
 
     /// Starts without connections, and trusts these proxies.
     pub fn behind(proxies: TrustedProxies, limits: Limits, rejected: Counter) -> Arc<Self> {
-        let handshakes = Semaphore::new(limits.handshakes);
+        let handshakes = HandshakeQueue::new(limits.handshakes);
         Arc::new(Self { limits, proxies, open: Mutex::default(), handshakes, rejected, overloaded: AtomicU64::new(0) })
     }
 
@@ -220,15 +222,25 @@ impl Gate {
         }
     }
 
-    /// Takes a handshake slot; `None` if no slot became free in time.
-    pub async fn acquire_handshake(&self) -> Option<SemaphorePermit<'_>> {
-        match timeout(self.limits.handshake_timeout, self.handshakes.acquire()).await {
-            Ok(Ok(permit)) => Some(permit),
-            Ok(Err(_)) | Err(_) => {
-                self.count_overloaded("handshakes");
-                None
-            }
+    /// Takes a handshake slot for a client that has sent its first bytes; `None` if no slot became free in time, or if
+    /// the client has left.
+    pub async fn acquire_handshake(&self, socket: &TcpStream) -> Option<HandshakeSlot<'_>> {
+        let slot = tokio::select! {
+            biased;
+            slot = timeout(self.limits.handshake_timeout, self.handshakes.acquire()) => slot.ok(),
+            // A follower that gives up resets its connection.
+            _ = socket.ready(Interest::ERROR) => None,
+        };
+        if slot.is_none() {
+            self.count_overloaded("handshakes");
+            return None;
         }
+        // The unread bytes keep the socket ready, so this does not wait.
+        if socket.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
+            return slot;
+        }
+        self.count_rejected();
+        None
     }
 
     /// Counts a connection that the node closed because the client sent nothing valid in time, or did not read.

@@ -415,11 +415,32 @@ async fn dropping_the_loop_ends_its_connections() {
 async fn a_handshake_over_the_limit_counts_as_overload() {
     let limits = Limits { handshakes: 1, handshake_timeout: Duration::from_millis(50), ..Limits::GRPC };
     let gate = Gate::new(limits, Counter::default());
-    let permit = gate.acquire_handshake().await.unwrap();
-    assert!(gate.acquire_handshake().await.is_none());
+    let (_client, socket) = client_with_first_byte().await;
+    let permit = gate.acquire_handshake(&socket).await.unwrap();
+    assert!(gate.acquire_handshake(&socket).await.is_none());
     assert_eq!(gate.overloaded(), 1);
     drop(permit);
-    assert!(gate.acquire_handshake().await.is_some());
+    assert!(gate.acquire_handshake(&socket).await.is_some());
+}
+
+async fn client_with_first_byte() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    client.write_all(&[0x16]).await.unwrap();
+    (client, listener.accept().await.unwrap().0)
+}
+
+#[tokio::test]
+async fn a_client_that_has_left_neither_waits_for_a_handshake_nor_gets_one() {
+    let limits = Limits { handshakes: 1, handshake_timeout: Duration::from_secs(3_600), ..Limits::GRPC };
+    let gate = Gate::new(limits, Counter::default());
+    let (client, socket) = client_with_first_byte().await;
+    let permit = gate.acquire_handshake(&socket).await.unwrap();
+    client.set_zero_linger().unwrap();
+    drop(client);
+    assert!(in_time(gate.acquire_handshake(&socket)).await.is_none());
+    drop(permit);
+    assert!(gate.acquire_handshake(&socket).await.is_none());
 }
 
 #[test]
