@@ -7,6 +7,7 @@
 mod bare;
 mod processes;
 mod report;
+mod restart;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -56,6 +57,10 @@ pub(crate) struct Options {
     /// How long the supers run between two stops, ms.
     #[arg(long, default_value_t = 1_000, requires = "stop_ms", value_parser = clap::value_parser!(u64).range(1..))]
     run_ms: u64,
+    /// After the measurement, restart the supers with this many cores each, such as 0.5. Reports the rounds until all
+    /// members are up again.
+    #[arg(long, conflicts_with = "stop_ms")]
+    restart_cores: Option<f64>,
     /// Path of the pingward binary to measure. Default: the version that this command was built with.
     #[arg(long)]
     binary: Option<PathBuf>,
@@ -126,7 +131,11 @@ struct Measurement {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     ensure!(options.count.is_sorted_by(|a, b| a < b), "the numbers of --count must be ascending");
-    let measured = measure_supers(options)?;
+    ensure!(options.restart_cores.is_none_or(|cores| cores > 0.0), "--restart-cores must be above 0");
+    let (measured, has_recovered) = measure_supers(options)?;
+    if let Some(has_recovered) = has_recovered {
+        return Ok(has_recovered);
+    }
     if options.stop_ms.is_some() {
         return Ok(report::print_saturation_targets(&measured));
     }
@@ -136,10 +145,11 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     Ok(report::print_targets(&measured, &bare))
 }
 
-fn measure_supers(options: &Options) -> Result<Vec<Measurement>> {
+/// Also returns whether the restart met its targets, if there was one.
+fn measure_supers(options: &Options) -> Result<(Vec<Measurement>, Option<bool>)> {
     let dir = tempfile::tempdir_in(&options.dir)
         .with_context(|| format!("making a directory in {}", options.dir.display()))?;
-    let group = SuperProcess::group(options.binary.as_deref(), dir.path(), options.round_ms, options.supers)?;
+    let mut group = SuperProcess::group(options.binary.as_deref(), dir.path(), options.round_ms, options.supers)?;
     let first = group.first().context("no super")?;
     // The first settlement runs the policies, whose memory is no cost of a follower.
     try_until(ATTACH_TIMEOUT, "a settled round", || Ok(first.settled()? > 0))?;
@@ -160,7 +170,8 @@ fn measure_supers(options: &Options) -> Result<Vec<Measurement>> {
         report::print_measurement(options, &measurement);
         measured.push(measurement);
     }
-    Ok(measured)
+    let restarted = options.restart_cores.map(|cores| restart::measure(options, &mut group, started, cores));
+    Ok((measured, restarted.transpose()?))
 }
 
 /// Waits until `count` followers are members, and each has been pinged. Returns how long they needed to join.

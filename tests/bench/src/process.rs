@@ -22,8 +22,8 @@ pub(crate) struct SuperProcess {
     pub(crate) grpc: SocketAddr,
     /// Address of the API.
     pub(crate) rest: SocketAddr,
-    /// Path of the admin token.
-    token: PathBuf,
+    /// Folder of the config and the data.
+    dir: PathBuf,
 }
 
 /// A settled round from the API.
@@ -97,12 +97,17 @@ impl SuperProcess {
                  [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n{sections}"
             ),
         )?;
-        let binary = binary.map_or_else(std::env::current_exe, std::path::absolute)?;
-        let mut process = Process::run_node(dir, Command::new(binary).env(AS_NODE, "1"))?;
+        let mut process = run_node(binary, dir)?;
         // A super that waits to be added is not ready yet.
         let ready_route = if first.is_some() { "/v1/problems" } else { "/readyz" };
         process.wait_until("a super to start", || call(rest, "GET", ready_route, &[], "").is_ok())?;
-        Ok(Self { process, grpc, rest, token: dir.join("data/admin.token") })
+        Ok(Self { process, grpc, rest, dir: dir.to_owned() })
+    }
+
+    /// Starts a super whose process has ended, without waiting for it.
+    pub(crate) fn start_again(&mut self, binary: Option<&Path>) -> Result<()> {
+        self.process = run_node(binary, &self.dir)?;
+        Ok(())
     }
 
     /// Number of the last settled round.
@@ -212,7 +217,7 @@ impl SuperProcess {
 
     /// The admin token.
     pub(crate) fn token(&self) -> Result<String> {
-        Ok(std::fs::read_to_string(&self.token)?.trim().to_owned())
+        Ok(std::fs::read_to_string(self.dir.join("data/admin.token"))?.trim().to_owned())
     }
 
     /// Sends an operator's request.
@@ -225,6 +230,11 @@ impl SuperProcess {
     fn get(&self, route: &str) -> Result<Answer> {
         call(self.rest, "GET", route, &[], "")
     }
+}
+
+fn run_node(binary: Option<&Path>, dir: &Path) -> Result<Process> {
+    let binary = binary.map_or_else(std::env::current_exe, std::path::absolute)?;
+    Process::run_node(dir, Command::new(binary).env(AS_NODE, "1"))
 }
 
 /// Sends a request that must succeed.
