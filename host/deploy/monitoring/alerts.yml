@@ -122,6 +122,16 @@ groups:
         annotations:
           summary: "The super {{ $labels.name }} has proposed a request that its author had not signed. The others have refused it."
           description: "Treat its machine and key as stolen: `pingward cluster remove {{ $labels.node }}`."
+      - alert: PingwardMembersRefused
+        expr: |-
+          max by (cluster) (pingward_members_refused) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Members find no place at any super, and earn nothing."
+          description: "`pingward status` names the limit. Raise it, or add a super."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82

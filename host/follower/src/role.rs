@@ -41,6 +41,7 @@ use crate::metrics::FollowerMetrics;
 mod absence;
 mod backoff;
 mod discovery;
+mod goodbye;
 mod link;
 pub mod messages;
 mod startup;
@@ -121,6 +122,8 @@ pub struct FollowerView {
     pub refused: Option<RejectionInfo>,
     /// The last other failure, as a sentence; `None` after the next welcome.
     pub failed: Option<String>,
+    /// Whether the last attempt that ended found a super that accepts connections, but does not answer in time.
+    pub is_stalled: bool,
     /// The difference between this machine's clock and the super's, ms; negative: this clock is behind. `None` if the
     /// difference is small.
     pub clock_off_ms: Option<i64>,
@@ -300,21 +303,27 @@ pub async fn run(
         absence: Mutex::default(),
         check_log: Mutex::default(),
         missed_pings: AtomicU32::new(0),
+        goodbye: goodbye::Goodbye::default(),
     });
     // One link for each possible super. The selector limits how many of them dial. If one link fails, this function
     // returns and drops the others.
     let mut links = try_join_all((0..SUPERS).map(|_| link::run(Arc::clone(&shared))));
     let mut health = shared.settings.health.clone();
+    let mut stopped = None;
     loop {
         tokio::select! {
             biased;
+            () = shared.stop.cancelled(), if stopped.is_none() => stopped = Some(Instant::now()),
             Some(latest) = next_health(health.as_mut()) => shared.view.send_modify(|view| view.health = Some(latest)),
             Ok(()) = changes.changed() => {
                 shared.update_selector(|selector| selector.update_addresses(&shared.settings.known));
             }
-            ended = &mut links => return ended.map(drop),
+            ended = &mut links => break ended.map(drop)?,
         }
     }
+    // The box keeps the future of a running follower small.
+    Box::pin(goodbye::finish(&shared, stopped.unwrap_or_else(Instant::now))).await;
+    Ok(())
 }
 
 /// Waits for a change of the health. Returns `None` if there will be none.

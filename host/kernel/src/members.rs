@@ -21,6 +21,7 @@ use crate::{
 };
 
 pub mod admission;
+pub mod goodbye;
 pub mod join;
 pub mod owner;
 mod profile;
@@ -261,6 +262,9 @@ pub struct Hot {
     /// Its rounds in the current hour; `None` until one has counted for its uptime.
     #[n(22)]
     pub tally: Option<Tally>,
+    /// Whether no super has pinged it since an outage of the supers. See [`goodbye`].
+    #[cbor(n(23), default, skip_if = "core::ops::Not::not")]
+    pub is_unseen_since_outage: bool,
 }
 
 /// A postponed ban. See [`Hot::pending_ban`].
@@ -278,8 +282,8 @@ pub struct PendingBan {
 /// until a super has pinged it.
 pub const ABSENCE_COUNTED: u16 = u16::MAX;
 
-/// Value of [`Hot::excused_absence_rounds`] for a member that a restore removed from the queue. Its return does not
-/// count as a join.
+/// Value of [`Hot::excused_absence_rounds`] for a member that a restore or an outage of the supers removed from the
+/// queue. Its return needs none of the round's joins.
 pub const REMOVED_BY_RESTORE: u16 = u16::MAX - 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -439,6 +443,11 @@ impl HelloRejection {
         // Followers wait up to a tenth longer, so that they do not all return at once. After that, a super pings them
         // within two intervals.
         retry_ms.saturating_add(retry_ms / 10).saturating_add(2 * interval_ms)
+    }
+
+    /// Whether a super that lags may refuse a node that the cluster admits.
+    pub const fn may_be_stale(&self) -> bool {
+        matches!(self, Self::NotAdmitted(AdmissionError::NotInvited | AdmissionError::UnknownInvitation))
     }
 
     /// The error code in messages, metrics and the API.

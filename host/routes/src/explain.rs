@@ -37,6 +37,7 @@ use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 pub use stored::{StoredChecks, has_failed_check};
 use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
+use supernode::refused_members::RefusedMembers;
 
 /// Short access to a state that may change between two calls.
 pub trait ReadState {
@@ -110,6 +111,7 @@ pub fn explain(
     round: Option<RoundId>,
     outlook: &Outlook,
     warnings: &EarlyWarnings,
+    refused: &RefusedMembers,
 ) -> Result<Explanation, ExplainError> {
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
@@ -179,6 +181,7 @@ pub fn explain(
             now: Situation {
                 warning: warnings.of(state, &node).map(|warning| warning.text),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
+                refused: refused.limit(&node, state),
                 checks: latest_checks,
                 in_pool: (state.check_mode() != CheckMode::Off)
                     .then(|| state.pool().iter().any(|entry| *entry.node == node)),
@@ -318,6 +321,7 @@ fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &
         suspect_rounds: state.meta.suspect_rounds,
         held: None,
         warning: None,
+        refused: None,
         thresholds: thresholds.collect(),
         rounds_ahead: outlook.rounds,
         held_ahead: outlook.lasting_hold().map(|held| held.name().into()),

@@ -35,6 +35,7 @@ use crate::checks::health::CheckWatch;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
+use crate::refused_members::RefusedMembers;
 use crate::statements::AuditReports;
 
 /// Time between two checks.
@@ -52,6 +53,7 @@ pub struct Alerts {
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
     history: HistoryWatch,
+    refused_members: RefusedMembers,
     state: Arc<Mutex<AlertState>>,
 }
 
@@ -85,7 +87,23 @@ impl Alerts {
             checks: CheckWatch::default(),
         };
         let (history, state) = (HistoryWatch::new(store), Arc::new(Mutex::new(state)));
-        Self { node, group, hub, audit_reports, checker, policies, diverged, history, state }
+        Self {
+            node,
+            group,
+            hub,
+            audit_reports,
+            checker,
+            policies,
+            diverged,
+            history,
+            refused_members: RefusedMembers::default(),
+            state,
+        }
+    }
+
+    /// The members without a place, which the super's loop records.
+    pub const fn refused_members(&self) -> &RefusedMembers {
+        &self.refused_members
     }
 
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
@@ -127,6 +145,7 @@ impl Alerts {
                 suspect_rounds: decisions::suspect_rounds(state),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
+                refused_members: self.refused_members.alert(state),
                 forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: state.is_created().then(|| self.history.reach(&HistoryDemand::of(state))).flatten(),

@@ -27,6 +27,7 @@ pub mod notify;
 mod part;
 pub mod policy_manager;
 pub mod records;
+pub mod refused_members;
 mod reload;
 pub mod restore;
 pub mod rounds;

@@ -392,6 +392,8 @@ impl Health {
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
                     above 0";
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
+        let help = "Members that this super refuses for capacity, and that answer no other super";
+        series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());
         series.add_seconds("settled_age", "Time since this super last received a settled round", age);
         let help = "Difference between this clock and the cluster's time; 0 within the tolerance";

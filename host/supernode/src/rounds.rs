@@ -4,6 +4,7 @@
 mod availability;
 pub mod follower_links;
 mod follower_updates;
+mod goodbye;
 mod hello;
 pub mod leader;
 pub mod main_loop;

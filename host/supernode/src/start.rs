@@ -78,6 +78,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
         policies: part.policies.clone(),
         checker: part.checks.clone(),
         streams: part.streams.clone(),
+        refused_members: part.alerts.refused_members().clone(),
         order,
         warnings: part.warnings.clone(),
         metrics: Arc::clone(&part.metrics),

@@ -13,8 +13,8 @@ use kernel::round::Presence;
 use kernel::{ClusterId, Genesis, MemberStatus, NodeId, Points, ProtocolVersion, RoundId, Standing, Term};
 
 use crate::message::{
-    FollowerStatus, FromFollower, Hello, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS, SuperAddress, ToFollower,
-    Welcome,
+    FollowerStatus, FromFollower, GoodbyeAnswer, Hello, Intent, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS,
+    SuperAddress, ToFollower, Welcome,
 };
 use crate::pb;
 use crate::pb::from_follower::What as FollowerWhat;
@@ -72,6 +72,12 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
         pb::Role::Super => Role::Super,
         pb::Role::Bootstrap => Role::Bootstrap,
     };
+    let intent = match hello.intent() {
+        pb::Intent::Unspecified => Intent::Attach,
+        pb::Intent::First => Intent::First,
+        pb::Intent::Additional => Intent::Additional,
+        pb::Intent::Leave => Intent::Leave,
+    };
     let rest = hello
         .rest
         .map(|rest| Printable.check(rest, PONG_ADDRESS_CHARS, "a REST address that is too long or not printable"));
@@ -92,6 +98,7 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
         port: read_port(hello.port)?,
         rest: rest.transpose()?,
         service: hello.service.map(checks::read_service).transpose()?,
+        intent,
     })
 }
 
@@ -123,7 +130,14 @@ fn write_hello(hello: Hello) -> pb::Hello {
         Role::Super => pb::Role::Super,
         Role::Bootstrap => pb::Role::Bootstrap,
     };
+    let intent = match hello.intent {
+        Intent::Attach => pb::Intent::Unspecified,
+        Intent::First => pb::Intent::First,
+        Intent::Additional => pb::Intent::Additional,
+        Intent::Leave => pb::Intent::Leave,
+    };
     pb::Hello {
+        intent: intent.into(),
         cluster: hello.cluster,
         role: role.into(),
         name: hello.name,
@@ -151,6 +165,9 @@ pub fn read_super_message(message: pb::ToFollower, me: NodeId) -> Result<ToFollo
         SuperWhat::Pong(pong) => ToFollower::Pong { nonce: pong.nonce },
         SuperWhat::Own(own) => ToFollower::Status(read_status(own, me)?),
         SuperWhat::Alive(pb::Alive {}) => ToFollower::Alive,
+        SuperWhat::GoodbyeAnswer(answer) => {
+            ToFollower::Goodbye(if answer.over_limit { GoodbyeAnswer::OverLimit } else { GoodbyeAnswer::Accepted })
+        }
     })
 }
 
@@ -170,6 +187,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
             public_url: welcome.public_url.unwrap_or_default(),
+            answers_goodbye: welcome.answers_goodbye,
         }),
         ToFollower::Refused(RefusalMessage { refusal: why, retry_ms }) => {
             SuperWhat::Refusal(pb::Refusal { why: Some(write_refusal(why)), retry_ms: retry_ms.unwrap_or(0) })
@@ -178,6 +196,9 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
         ToFollower::Pong { nonce } => SuperWhat::Pong(pb::OwnPong { nonce }),
         ToFollower::Status(own) => SuperWhat::Own(write_status(own)),
         ToFollower::Alive => SuperWhat::Alive(pb::Alive {}),
+        ToFollower::Goodbye(answer) => {
+            SuperWhat::GoodbyeAnswer(pb::GoodbyeAnswer { over_limit: answer == GoodbyeAnswer::OverLimit })
+        }
     };
     pb::ToFollower { what: Some(what) }
 }
@@ -202,6 +223,7 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
         // A follower must not lose its super over a link, so an invalid one is dropped.
         public_url: Some(welcome.public_url).filter(|url| !url.is_empty() && is_printable(url, TEXT_BYTES)),
+        answers_goodbye: welcome.answers_goodbye,
     })
 }
 

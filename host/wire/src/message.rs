@@ -4,7 +4,8 @@
 use std::fmt;
 
 use kernel::checks::service::Service;
-pub use kernel::members::reception::RefusalMessage;
+pub use kernel::members::goodbye::GoodbyeAnswer;
+pub use kernel::members::reception::{Intent, RefusalMessage};
 pub use kernel::members::status::{CheckLine, FollowerStatus, OwnChecks};
 pub use kernel::members::welcome::{
     Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress, Welcome,
@@ -45,6 +46,7 @@ pub struct Hello {
     pub service: Option<Service>,
     /// The secret of an invitation.
     pub invitation: Option<Vec<u8>>,
+    pub intent: Intent,
 }
 
 impl Hello {
@@ -115,6 +117,8 @@ pub enum ToFollower {
     Status(FollowerStatus),
     /// Answers a keep-alive.
     Alive,
+    /// Answers a goodbye, or a hello that is one.
+    Goodbye(GoodbyeAnswer),
 }
 
 /// Maximum number of supers in a welcome: one for each seat.

@@ -52,6 +52,7 @@ alert_codes! {
     ClockOff = "clock_off", EachSuper;
     TimeJumped = "time_jumped", Cluster;
     RoundsSuspect = "rounds_suspect", Cluster;
+    MembersRefused = "members_refused", EachSuper;
     MovesHeld = "moves_held", Cluster;
     PolicyCannotRun = "policy_cannot_run", Cluster;
     PolicyFailing = "policy_failing", Cluster;

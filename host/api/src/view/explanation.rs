@@ -38,7 +38,8 @@ pub struct Explanation {
     /// Why the answers of the policies did not apply as they were: `suspension_held`, `ban_held`, `ban_deferred`,
     /// `earlier_ban` (a postponed ban replaced the verdict), `probation`, `goodbye`, `overridden` (by an operator),
     /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member),
-    /// `points_limited` or `suspect_round`. Rounds from before release 0.6.0 do not record them.
+    /// `points_limited`, `suspect_round` or `outage` (not seen since an outage of the supers).
+    /// Rounds from before release 0.6.0 do not record them.
     #[serde(default)]
     #[schema(required = true)]
     pub exceptions: Vec<Cow<'static, str>>,
@@ -202,6 +203,10 @@ pub struct Situation {
     pub held: Option<Cow<'static, str>>,
     /// A problem that needs attention; null if there is none.
     pub warning: Option<String>,
+    /// The limit of capacity at which the answering super refuses it; null if it has a place at any super.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub refused: Option<String>,
     /// The worse standings that it reaches if it misses all rounds from now on.
     pub thresholds: Vec<ThresholdView>,
     /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.
@@ -238,8 +243,8 @@ pub struct Paragraph {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Advice {
     /// The cause, which stays the same in later releases: `no_connection`, `no_answer`, `late_answer`, `failed_check`,
-    /// `invalid_messages`, `outdated`, `left`, `policy`, `operator`, `recovering`, `banned`, `probation`, `expelled`,
-    /// `retired`, `maintenance`, `objection`, `object`, `incident`, `earlier_ban` or `payout_address`.
+    /// `invalid_messages`, `outdated`, `left`, `refused`, `policy`, `operator`, `recovering`, `banned`, `probation`,
+    /// `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`, `earlier_ban` or `payout_address`.
     pub cause: Cow<'static, str>,
     /// Whole sentences, without the command. Their wording may change.
     pub text: String,

@@ -115,6 +115,7 @@ mod tests {
             policies: None,
             time_ms: None,
             public_url: None,
+            answers_goodbye: false,
         }
     }
 

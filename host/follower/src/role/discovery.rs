@@ -78,10 +78,11 @@ async fn wait_for_search(
     }
 }
 
-/// Whether the follower may get strikes until it finds a super.
+/// Whether the follower may get strikes until it finds a super. A super that stalls has not moved, and each search
+/// would add to its load.
 fn is_urgent(view: &FollowerView) -> bool {
     let is_banned = view.refused.as_ref().is_some_and(|last| matches!(last.refusal, HelloRejection::Banned { .. }));
-    !view.is_attached() && !is_banned
+    !view.is_attached() && !is_banned && !view.is_stalled
 }
 
 /// Fetches the directory from the first attached super that answers. If none does, asks all sources, because some may

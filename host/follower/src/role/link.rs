@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use wire::message::{Policies, RefusalMessage};
 
 use super::absence::Absence;
+use super::goodbye::Goodbye;
 use super::super_selector::{Next, SuperSelector};
 use super::super_stream::{self, StreamEnd};
 use super::waits::Waits;
@@ -44,6 +45,7 @@ pub struct SharedState {
     pub check_log: Mutex<CheckLog>,
     /// How often in a row the follower reconnected because no ping arrived.
     pub missed_pings: AtomicU32,
+    pub goodbye: Goodbye,
 }
 
 impl SharedState {
@@ -190,6 +192,8 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
             ended = attempt(&shared, &to) => ended,
             () = faults.until_offline(true) => StreamEnd::Offline,
         };
+        let is_stalled = matches!(ended, StreamEnd::Stalled(_));
+        shared.view.send_if_modified(|view| std::mem::replace(&mut view.is_stalled, is_stalled) != is_stalled);
         match ended {
             StreamEnd::Stopped => {
                 shared.update_selector(|selector| selector.release(&to));
@@ -235,6 +239,13 @@ pub async fn run(shared: Arc<SharedState>) -> Result<(), FollowerError> {
                 }
                 report_failure(&shared, &address, why, wait);
             }
+            StreamEnd::Stalled(why) => {
+                let wait = shared.update_selector(|selector| selector.handle_stall(&to));
+                if shared.settings.stop_at_first_failure {
+                    return Err(FollowerError::Lost { address, why });
+                }
+                report_failure(&shared, &address, why, wait);
+            }
             StreamEnd::OtherCluster(error) => {
                 let wait = shared.update_selector(|selector| selector.handle_failure(&to));
                 if shared.settings.stop_at_first_failure {
@@ -266,14 +277,16 @@ async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
     let port = *shared.port.borrow();
     let restore_signers = known.restore_signers();
     let from = dial::LocalEndpoint { address: *connect_from, port };
+    let stalls = shared.lock_selector().stalls(to);
     let dialled = tokio::select! {
         biased;
         () = shared.stop.cancelled() => return StreamEnd::Stopped,
         () = shared.until_needless(to) => return StreamEnd::Needless,
-        dialled = platform.dial_for_stream(&shared.dialer, to, from, shared.waits().dial()) => dialled,
+        dialled = platform.dial_for_stream(&shared.dialer, to, from, shared.waits().dial(stalls)) => dialled,
     };
     let (connection, key) = match dialled {
         Ok(dialled) => dialled,
+        Err(error @ dial::DialError::Stalled { .. }) => return StreamEnd::Stalled(error.to_string()),
         Err(error) => return StreamEnd::Unreachable(error),
     };
     // The dial may have pinned a new key, which can be that of an attached super or of a removed one.

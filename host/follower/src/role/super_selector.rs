@@ -52,6 +52,8 @@ struct DialTarget {
     failed_at: Option<Instant>,
     /// Whether the last attempt found no super of this node's cluster there.
     is_gone: bool,
+    /// Number of attempts in a row that the super accepted, but did not answer in time.
+    stalls: u32,
 }
 
 impl DialTarget {
@@ -111,6 +113,7 @@ impl SuperSelector {
                     backoff: self.backoff,
                     failed_at: None,
                     is_gone: false,
+                    stalls: 0,
                 });
             }
         }
@@ -182,7 +185,7 @@ impl SuperSelector {
         for row in &mut self.rows {
             (row.backoff, row.failed_at) = (self.backoff, None);
             if row.to == *to {
-                row.stage = Stage::Attached;
+                (row.stage, row.stalls) = (Stage::Attached, 0);
             }
         }
     }
@@ -191,6 +194,10 @@ impl SuperSelector {
     /// once.
     pub fn handle_loss(&mut self, to: &PeerAddress) -> Duration {
         self.release(to);
+        if self.rows.iter().all(|row| row.stage != Stage::Attached) {
+            // A full super that has refused an additional stream may accept the only one.
+            self.rows.iter_mut().for_each(|row| row.due = row.due.min(Instant::now() + PORT_RELEASE_DELAY));
+        }
         let wait = self.backoff.after_loss(&mut self.rng).max(PORT_RELEASE_DELAY);
         self.due = Instant::now() + wait;
         wait
@@ -199,7 +206,29 @@ impl SuperSelector {
     /// Handles a failed attempt, and returns the wait for this address. The time of the attempt is part of the backoff,
     /// because a timeout and a backoff together could outlast the grace period.
     pub fn handle_failure(&mut self, to: &PeerAddress) -> Duration {
-        self.release_failed(to, true, |row, rng| row.began + row.backoff.after_failure(rng))
+        self.release_failed(to, true, |row, rng| {
+            row.stalls = 0;
+            row.began + row.backoff.after_failure(rng)
+        })
+    }
+
+    /// Handles an attempt that the super accepted, but did not answer in time. It may be overloaded, so the whole
+    /// backoff follows. The attempt itself missed no chance: a super that had recovered would have answered it.
+    pub fn handle_stall(&mut self, to: &PeerAddress) -> Duration {
+        self.release_failed(to, true, |row, rng| {
+            row.stalls = row.stalls.saturating_add(1);
+            Instant::now() + row.backoff.after_failure(rng)
+        })
+    }
+
+    /// The number of stalled attempts in a row at this address.
+    pub fn stalls(&self, to: &PeerAddress) -> u32 {
+        self.rows.iter().find(|row| row.to == *to).map_or(0, |row| row.stalls)
+    }
+
+    /// All addresses, in the order in which they are dialled.
+    pub fn addresses(&self) -> Vec<PeerAddress> {
+        self.rows.iter().map(|row| row.to.clone()).collect()
     }
 
     /// Handles a refusal. If it concerns only this super, the next one is dialled at once.

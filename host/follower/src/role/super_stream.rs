@@ -13,20 +13,18 @@ use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use wire::message::{
-    FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
+    FollowerStatus, FromFollower, Hello, Intent, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
 };
 use wire::{convert, pb, version};
 
 use super::absence::PauseDetector;
 use super::link::SharedState;
-use super::messages;
 use super::transport::{Transport, TransportError};
+use super::{goodbye, messages};
 use crate::checks;
 
 /// Capacity of the channel for messages to the super.
 const OUTBOUND_CAPACITY: usize = 16;
-/// Time for the super to read a goodbye.
-const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rounds without a ping after which a follower reconnects. A new follower waits longer, until it is in the queue.
 /// This wait need not be shorter than the grace period. A super that answers heartbeats but pings nobody is in its grace
 /// period all that time, and two pings can be two rounds apart.
@@ -55,6 +53,8 @@ pub enum StreamEnd {
     Needless,
     /// No connection was possible.
     Unreachable(DialError),
+    /// The super accepted the connection, but did not answer in time. The text says at which step.
+    Stalled(String),
     /// The super belongs to another cluster than this node.
     OtherCluster(KnownPeersError),
     /// This machine or process was paused for this time.
@@ -78,25 +78,31 @@ pub async fn run(
 ) -> StreamEnd {
     let lost = |why: String| StreamEnd::Lost { why, welcomed: false };
     let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-    let mut stream = SuperStream { shared, to, key, is_welcomed: false, out };
-    stream.send(FromFollower::Hello(hello(shared, port)));
+    let mut stream = SuperStream { shared, to, key, is_welcomed: false, answers_goodbye: false, out };
+    let intent = if shared.view.borrow().is_attached() { Intent::Additional } else { Intent::First };
+    stream.send(FromFollower::Hello(hello(shared, port, intent)));
     let opening = async {
         let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
         let first = inbound.message().await?;
         Ok::<_, TransportError>((inbound, first))
     };
     let has_others = shared.lock_selector().has_others();
-    let within = shared.waits().welcome(has_others);
+    let stalls = shared.lock_selector().stalls(to);
+    let within = shared.waits().welcome(has_others, stalls);
     let opened = tokio::select! {
         biased;
         opened = timeout(within, opening) => opened,
-        () = shared.stop.cancelled() => return StreamEnd::Stopped,
+        () = shared.stop.cancelled() => {
+            // The super may be committing the join.
+            shared.goodbye.require();
+            return StreamEnd::Stopped;
+        }
     };
     let (mut inbound, first) = match opened {
         Ok(Ok((inbound, Some(first)))) => (inbound, first),
         Ok(Ok((_, None))) => return lost("the super closed the stream without an answer".into()),
         Ok(Err(why)) => return lost(why.to_string()),
-        Err(_) => return lost(format!("no answer to the hello within {} ms", within.as_millis())),
+        Err(_) => return StreamEnd::Stalled(format!("no answer to the hello within {} ms", within.as_millis())),
     };
     if shared.settings.known.is_removed(key) {
         return StreamEnd::Needless;
@@ -108,7 +114,13 @@ pub async fn run(
             }
         }
         Ok(ToFollower::Refused(refusal)) => return StreamEnd::Refused(refusal),
-        Ok(ToFollower::Ping(_) | ToFollower::Pong { .. } | ToFollower::Status(_) | ToFollower::Alive) => {
+        Ok(
+            ToFollower::Ping(_)
+            | ToFollower::Pong { .. }
+            | ToFollower::Status(_)
+            | ToFollower::Alive
+            | ToFollower::Goodbye(_),
+        ) => {
             return lost("the super answered the hello with an unexpected message".into());
         }
         Err(malformed) => return lost(format!("the super sent an invalid message: {malformed}")),
@@ -116,7 +128,7 @@ pub async fn run(
     stream.serve(&mut inbound).await
 }
 
-fn hello(shared: &SharedState, port: u16) -> Hello {
+pub fn hello(shared: &SharedState, port: u16, intent: Intent) -> Hello {
     let settings = &shared.settings;
     let faults = settings.faults.current();
     // If the config names another cluster than the remembered one, the config applies.
@@ -132,6 +144,7 @@ fn hello(shared: &SharedState, port: u16) -> Hello {
         service: settings.service.clone(),
         // The file is read each time, so that a waiting follower uses a new token without a restart.
         invitation: settings.token_file.as_ref().and_then(|file| read_invitation(file, &settings.cluster)),
+        intent,
     }
 }
 
@@ -160,6 +173,7 @@ struct SuperStream<'a> {
     to: &'a PeerAddress,
     key: NodeId,
     is_welcomed: bool,
+    answers_goodbye: bool,
     out: mpsc::Sender<pb::FromFollower>,
 }
 
@@ -178,6 +192,8 @@ impl SuperStream<'_> {
         let shared = self.shared;
         let known = &shared.settings.known;
         known.pin_cluster(&welcome.cluster)?;
+        shared.goodbye.require();
+        self.answers_goodbye = welcome.answers_goodbye;
         known.learn_supers(&super_list(&welcome));
         known.learn_url(self.key, welcome.public_url.as_deref());
         known.learn_timing(RoundTiming { interval_ms: welcome.interval_ms, backoff_cap_ms: welcome.backoff_cap_ms });
@@ -246,7 +262,10 @@ impl SuperStream<'_> {
                 PauseDetector::before(&*self.shared.settings.platform, due.saturating_duration_since(Instant::now()));
             let next = tokio::select! {
                 biased;
-                () = self.shared.stop.cancelled() => return self.leave(inbound).await,
+                () = self.shared.stop.cancelled() => {
+                    goodbye::say_on_stream(self.shared, self.out, inbound, self.answers_goodbye).await;
+                    return StreamEnd::Stopped;
+                }
                 next = inbound.message() => Some(next),
                 () = sleep_until(due) => None,
             };
@@ -287,7 +306,7 @@ impl SuperStream<'_> {
                 }
                 Ok(ToFollower::Status(report)) => self.handle_status(report),
                 // These only answer a message of this node. Their arrival shows that the super is alive.
-                Ok(ToFollower::Pong { .. } | ToFollower::Alive) => {}
+                Ok(ToFollower::Pong { .. } | ToFollower::Alive | ToFollower::Goodbye(_)) => {}
                 // A removed super may finish its round, but it decides nothing about this node.
                 Ok(ToFollower::Welcome(_) | ToFollower::Refused(_))
                     if self.shared.settings.known.is_removed(self.key) => {}
@@ -368,18 +387,5 @@ impl SuperStream<'_> {
             }
             view.status = Some(report);
         });
-    }
-
-    /// Says goodbye and waits until the super has read it.
-    async fn leave(self, inbound: &mut Transport) -> StreamEnd {
-        self.send(FromFollower::Goodbye);
-        drop(self.out);
-        let read = async { while let Ok(Some(_)) = inbound.message().await {} };
-        if timeout(GOODBYE_TIMEOUT, read).await.is_ok() {
-            tracing::info!("said goodbye; leaving the queue at the next settlement, without a strike");
-        } else {
-            tracing::warn!("the super did not read the goodbye in time");
-        }
-        StreamEnd::Stopped
     }
 }

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
+use kernel::base::limits::GOODBYE_WAIT_MS;
 use net::known_peers::RoundTiming;
+use net::retry::doubled;
 
 /// The timing of a node that never got a welcome, and is therefore not judged yet: that of the default settings.
 const DEFAULT_TIMING: RoundTiming = RoundTiming { interval_ms: 10_000, backoff_cap_ms: 15_000 };
@@ -35,15 +37,22 @@ impl Waits {
         Self { interval: duration(interval_ms), grace: (duration(backoff_cap_ms) * 2).max(MIN_GRACE) }
     }
 
-    /// Timeout for each step of a dial.
-    pub fn dial(self) -> Duration {
-        (self.interval / 2).clamp(MIN_DIAL_TIMEOUT, MAX_DIAL_TIMEOUT).min(self.grace / 2)
+    /// Timeout for each step of a dial. It doubles for each of the `stalls`: the attempts in a row that the super
+    /// accepted, but did not answer in time.
+    pub fn dial(self, stalls: u32) -> Duration {
+        let first = (self.interval / 2).clamp(MIN_DIAL_TIMEOUT, MAX_DIAL_TIMEOUT).min(self.grace / 2);
+        doubled(first, stalls, self.max_silence().min(WELCOME_TIMEOUT))
     }
 
     /// Timeout for the answer to a hello. `has_others`: whether the follower can dial another super instead.
-    pub fn welcome(self, has_others: bool) -> Duration {
-        let wanted = if has_others { self.dial().max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
+    pub fn welcome(self, has_others: bool, stalls: u32) -> Duration {
+        let wanted = if has_others { self.dial(stalls).max(MIN_WELCOME_TIMEOUT) } else { WELCOME_TIMEOUT };
         wanted.min(self.max_silence())
+    }
+
+    /// Time for which a follower that stops retries its goodbye. After a longer outage of the supers it needs none.
+    pub fn goodbye(self) -> Duration {
+        self.grace.min(Duration::from_millis(GOODBYE_WAIT_MS))
     }
 
     /// Time without a message after which the follower asks whether the super is alive. It waits `until_ping`, the time
@@ -96,9 +105,9 @@ mod tests {
                 let grace_ms = grace_rounds(&settings, 1_000) * interval_ms;
                 let waits = Waits::of(Some(RoundTiming { interval_ms, backoff_cap_ms: grace_ms / 2 }));
                 for wait in [
-                    waits.dial(),
-                    waits.welcome(true),
-                    waits.welcome(false),
+                    waits.dial(u32::MAX),
+                    waits.welcome(true, u32::MAX),
+                    waits.welcome(false, u32::MAX),
                     waits.before_heartbeat(Duration::MAX) + waits.heartbeat(),
                     waits.max_silence(),
                     waits.search(),

@@ -73,6 +73,8 @@ pub const ANCESTORS: usize = 16;
 pub const GOODBYES: usize = 3;
 /// Period in which the [`GOODBYES`] of a member are counted.
 pub const GOODBYE_WINDOW_MS: u64 = 24 * HOUR_MS;
+/// Longest time for which a follower retries its goodbye. Docker kills a container 10 s after it has asked it to stop.
+pub const GOODBYE_WAIT_MS: u64 = 8_000;
 /// Most changed hellos of a member that go through the log in one round, so that a member cannot fill the log.
 pub const HELLOS_ROUND: u32 = 10;
 /// An activation or a changed setting applies at least this many rounds after the last settled one, because the

@@ -431,13 +431,16 @@ impl Profile {
         self.hellos = (settled, if round == settled { hellos.saturating_add(1) } else { 1 });
     }
 
+    pub(super) fn is_over_goodbye_limit(&self, now_ms: u64) -> bool {
+        self.goodbyes.iter().filter(|at| now_ms.saturating_sub(**at) < GOODBYE_WINDOW_MS).count() >= GOODBYES
+    }
+
     /// Counts a goodbye. Fails if the key has used up its goodbyes for the day.
     fn count_goodbye(&mut self, now_ms: u64) -> Result<(), Rejection> {
-        let is_recent = |at: &u64| now_ms.saturating_sub(*at) < GOODBYE_WINDOW_MS;
-        if self.goodbyes.iter().filter(|at| is_recent(at)).count() >= GOODBYES {
+        if self.is_over_goodbye_limit(now_ms) {
             return Err(Rejection::SlowDown);
         }
-        self.goodbyes.retain(is_recent);
+        self.goodbyes.retain(|at| now_ms.saturating_sub(*at) < GOODBYE_WINDOW_MS);
         self.goodbyes.push(now_ms);
         Ok(())
     }
@@ -448,7 +451,7 @@ fn enters_queue(existing: Option<&Member>) -> bool {
     existing.is_none_or(|member| member.hot.queue_state.is_out())
 }
 
-/// Whether a join brings back a member that a restore took out of the queue.
+/// Whether a join brings back a member that a restore or an outage took out of the queue.
 fn returns_after_restore(existing: Option<&Member>) -> bool {
     existing.is_some_and(|member| {
         member.hot.queue_state.is_out() && member.hot.excused_absence_rounds == REMOVED_BY_RESTORE

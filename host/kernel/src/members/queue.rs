@@ -87,6 +87,7 @@ impl State {
                 if before == QueueState::Entering {
                     // The member may connect to other supers than before it left.
                     (hot.last_pinged_by, hot.excused_absence_rounds) = (0, 0);
+                    hot.is_unseen_since_outage = false;
                 }
             } else if !before.is_out() {
                 hot.left_at = round;

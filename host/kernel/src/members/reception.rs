@@ -7,7 +7,8 @@ use alloc::string::String;
 use crate::base::limits::{BACKOFF_MS, FULL_RETRY_ROUNDS, RECONNECT_SPREAD_MS, REFUSED_WAIT_MS, SUPER_FOLLOWERS};
 use crate::members::admission::AdmissionError;
 use crate::members::{Hello, HelloRejection, Member, QueueState};
-use crate::{Standing, State};
+use crate::round::merge::bit;
+use crate::{NodeId, Seat, Standing, State};
 
 /// Most hellos that wait until a super is open.
 pub const WAITING_HELLOS: usize = 1_024;
@@ -43,6 +44,19 @@ pub struct SuperLoad {
     pub cores: u64,
 }
 
+/// Why a follower sends a hello.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intent {
+    /// It wants to attach. Followers of earlier releases say no more.
+    Attach,
+    /// It wants to attach, and has no super.
+    First,
+    /// It wants to attach, and has another super.
+    Additional,
+    /// It is stopping, and the hello is its goodbye. Attaching first would cancel an earlier attempt that took effect.
+    Leave,
+}
+
 /// What a super knows when a hello arrives, apart from the state and its load.
 #[derive(Clone, Debug)]
 pub struct Arrival {
@@ -63,7 +77,9 @@ pub enum HelloAnswer {
     /// The hello waits until the super is open, but at most for [`hello_wait_us`].
     Wait,
     Refuse(HelloRejection),
-    /// The super has no capacity for another follower, and sends this refusal.
+    /// The super has no capacity for another follower, and sends this refusal. If the node
+    /// [may displace](State::may_displace) a member with a [spare stream](State::has_spare_stream), that member gets
+    /// the refusal instead, and the hello is answered again.
     Full(HelloRejection),
 }
 
@@ -134,6 +150,27 @@ impl SuperLoad {
 }
 
 impl State {
+    /// Whether a node may take another member's place at the full super on this seat, because it has no other super.
+    pub fn may_displace(&self, node: &NodeId, intent: Intent, seat: Seat) -> bool {
+        match intent {
+            Intent::First => true,
+            Intent::Attach => self.serving_seats(node) & !bit(seat) == 0,
+            Intent::Additional | Intent::Leave => false,
+        }
+    }
+
+    /// Whether the member can do without its stream to the super on this seat. It keeps the one to its lowest seat, so
+    /// two supers never displace it at the same time.
+    pub fn has_spare_stream(&self, node: &NodeId, seat: Seat) -> bool {
+        let seats = self.serving_seats(node);
+        seat.is_in(seats) && seats.trailing_zeros() < u32::from(seat.0)
+    }
+
+    /// One bit for each seat that pinged the member in the last round; 0 if it answered none.
+    fn serving_seats(&self, node: &NodeId) -> u8 {
+        self.members.get(node).filter(|member| member.has_answered()).map_or(0, |member| member.hot.last_pinged_by)
+    }
+
     /// Number of members that are refused, and so keep retrying.
     pub fn excluded_members(&self) -> u64 {
         let is_excluded =
@@ -171,6 +208,24 @@ mod tests {
         assert_eq!(LOAD.answer_hello(Ok(true), closed), HelloAnswer::Wait);
         assert_eq!(LOAD.answer_hello(Ok(true), NEW), HelloAnswer::Join);
         assert_eq!(full.answer_hello(Ok(false), Arrival { is_attached: true, ..NEW }), HelloAnswer::Welcome);
+    }
+
+    #[test]
+    fn a_first_stream_displaces_only_a_stream_that_is_not_its_members_lowest() {
+        use crate::scripts::world::{SimulatedRound, World, node};
+        let mut world = World::create(crate::Settings::default(), &[]);
+        for name in ["A", "B"] {
+            world.apply(crate::Command::Join(world.join(name)));
+        }
+        (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        for (name, seats) in [("A", 0b110), ("B", 0b010)] {
+            world.state.members.get_mut(&node(name)).unwrap().hot.last_pinged_by = seats;
+        }
+        let spare = |name| [0, 1, 2].map(|seat| world.state.has_spare_stream(&node(name), Seat(seat)));
+        assert_eq!((spare("A"), spare("B")), ([false, false, true], [false; 3]));
+        let displaces = |name, intent| world.state.may_displace(&node(name), intent, Seat(2));
+        assert!(displaces("B", Intent::First) && displaces("new", Intent::Attach));
+        assert!(!displaces("B", Intent::Attach) && !displaces("new", Intent::Additional));
     }
 
     #[test]

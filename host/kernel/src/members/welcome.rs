@@ -37,6 +37,8 @@ pub struct Welcome {
     pub time_ms: Option<u64>,
     /// The URL of this super's REST API and console; `None` = it announces none. Check it before it becomes a link.
     pub public_url: Option<String>,
+    /// Whether the super answers a goodbye. Those of earlier releases do not.
+    pub answers_goodbye: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -147,6 +149,7 @@ impl State {
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
             public_url,
+            answers_goodbye: true,
         }
     }
 }

@@ -42,7 +42,7 @@ use crate::base::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACE
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
 use crate::members::{Hot, Member, QueueState, is_printable};
-use crate::{ClusterId, NodeId, RoundId, Seat, Settings, Standing, State};
+use crate::{ClusterId, FeatureLevel, NodeId, RoundId, Seat, Settings, Standing, State};
 
 /// The reason for rejecting a partial report. The leader then treats the report as missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -220,7 +220,7 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         report.answered.push(observed.answered);
     }
     for partial in &partials {
-        merge_lists(&mut report, partial, &positions);
+        merge_lists(&mut report, partial, &positions, state.meta.level);
     }
     report.guard_result = guard::evaluate(&report, state);
     let has_common_cause = report.excuse_common_failures(state);
@@ -382,12 +382,14 @@ fn unconfirmed_seats(partials: &[&PartialReport], positions: &PositionMap) -> Ve
 
 /// Adds the lists of a partial report that contain only some members. The data and address of a member come from the
 /// lowest seat whose pings it answered.
-fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &PositionMap) {
+fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &PositionMap, level: FeatureLevel) {
     const OBSERVED: u16 = fact::LATE | fact::STALE_NONCE | fact::OUT_OF_TURN | fact::MALFORMED | fact::FLOOD;
     let bit = bit(partial.seat);
     for Indexed { index: at, value } in &partial.facts {
-        if let Some(facts) = positions.to_current(*at).and_then(|at| report.facts.get_mut(at)) {
-            *facts |= value & OBSERVED;
+        let Some(at) = positions.to_current(*at) else { continue };
+        let has_no_place = level >= FeatureLevel::SIX && report.answered.get(at) == Some(&0);
+        if let Some(facts) = report.facts.get_mut(at) {
+            *facts |= value & (OBSERVED | if has_no_place { fact::TURNED_AWAY } else { 0 });
         }
     }
     let is_lowest = |answered: &[u8], at: usize| {

@@ -113,9 +113,11 @@ pub mod fact {
     /// The service failed, but the failure is excused by a [common cause](crate::checks::common_cause). Policies do not
     /// see this fact.
     pub const COMMON_CAUSE: u16 = 512;
+    /// The member answered no super, and one had refused it for a limit or for load. Policies do not see this fact.
+    pub const TURNED_AWAY: u16 = 1024;
 
     /// Names of the bits, in order.
-    pub const NAMES: [&str; 10] = [
+    pub const NAMES: [&str; 11] = [
         "absent",
         "missed",
         "late",
@@ -126,6 +128,7 @@ pub mod fact {
         "unconfirmed",
         "failed_check",
         "common_cause",
+        "turned_away",
     ];
 }
 

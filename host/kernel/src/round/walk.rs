@@ -201,7 +201,7 @@ struct ObservedMember {
     rtt_us: u32,
     data: u64,
     address: String,
-    /// This super refused the member's connection, so the absence is not the member's fault.
+    /// This super refused the member's connection, so its silence is not the member's fault.
     refused: bool,
     /// Indices of the member's pings in the schedule, ascending; [`NO_PING`] = none.
     pings: [u32; 2],
@@ -349,7 +349,7 @@ impl Walk {
         }
     }
 
-    /// Notes that this super refused a member's connection for a reason that is not the member's fault. Its absence
+    /// Notes that this super refused a member's connection for a reason that is not the member's fault. Its silence
     /// does not count.
     pub fn excuse_member(&mut self, node: &NodeId) {
         if let Some(member) = self.member(node) {

@@ -52,6 +52,7 @@ fn hot() -> Hot {
         excused_absence_rounds: 17,
         pending_ban: None,
         tally: None,
+        is_unseen_since_outage: false,
     }
 }
 

@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::members::{Member, QueueState};
+use crate::members::{Member, QueueState, REMOVED_BY_RESTORE};
 use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
 use crate::{MemberNumber, Points, RoundRecord, Standing};
@@ -54,6 +54,9 @@ crate::named_enum! {
         /// The member answered in a suspect round, but the verdict was one that such a round does not apply.
         #[n(12)]
         SuspectRound = "suspect_round",
+        /// The member was neither judged nor paid, because it was not seen since an outage of the supers.
+        #[n(13)]
+        Outage = "outage",
     }
 }
 
@@ -67,7 +70,9 @@ impl Exception {
     /// Why neither policy's answer applies to a member.
     fn of_departure(member: &Member) -> Option<Self> {
         let outdated = (member.hot.queue_state == QueueState::Outdated).then_some(Self::Outdated);
-        member.retirement().map(|_| Self::Retired).or(outdated)
+        let is_unseen =
+            member.hot.queue_state == QueueState::Leaving && member.hot.excused_absence_rounds == REMOVED_BY_RESTORE;
+        member.retirement().map(|_| Self::Retired).or(outdated).or(is_unseen.then_some(Self::Outage))
     }
 }
 

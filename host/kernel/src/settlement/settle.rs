@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 use crate::base::cbor::Codec as _;
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::checks::CheckMode;
+use crate::members::goodbye::Outage;
 use crate::members::{ABSENCE_COUNTED, Member, QueueState, is_printable};
 use crate::policies::decide::{Description, Fault, Slot};
 use crate::policies::{Memory, PolicyRow, SlotState};
@@ -317,6 +318,7 @@ impl<'a> Settlement<'a> {
     fn apply_observations(&mut self, fx: &mut Effects) {
         let (round, report) = (self.settle.round, &self.settle.report);
         let trusted = !report.guard_result.is_suspect();
+        let outage = Outage::of(report, self.meta);
         let (mut up, mut down, mut unknown) = (0, 0, 0);
         for (at, (_, member)) in self.rows.iter_mut().enumerate() {
             let hot = &mut member.hot;
@@ -324,8 +326,9 @@ impl<'a> Settlement<'a> {
             hot.rtt_us = report.rtt_us(at);
             hot.age = hot.age.saturating_add(1);
             let facts = report.facts.get(at).copied().unwrap_or_default();
-            if let Some(seats) = report.pinged.get(at).filter(|seats| **seats != 0) {
-                hot.last_pinged_by = *seats;
+            let pinged = report.pinged.get(at).copied().unwrap_or_default();
+            if pinged != 0 {
+                hot.last_pinged_by = pinged;
                 hot.excused_absence_rounds = 0;
             } else if trusted && facts & fact::ABSENT != 0 {
                 hot.excused_absence_rounds = match hot.presence {
@@ -334,6 +337,7 @@ impl<'a> Settlement<'a> {
                     Presence::Up => hot.excused_absence_rounds,
                 };
             }
+            hot.note_outage(outage, pinged, facts, trusted);
             match hot.presence {
                 Presence::Up => {
                     up += 1;

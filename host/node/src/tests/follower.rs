@@ -140,6 +140,27 @@ async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
 }
 
 #[tokio::test]
+async fn a_goodbye_without_an_answer_is_retried_in_a_hello() {
+    let mut stub = start_stub().await;
+    let mut follower = start(settings(2, stub.peer(None)));
+    let attach = stub.hello().await;
+    attach.answer.send(Ok(Welcome { answers_goodbye: true, backoff_cap_ms: 15_000, ..welcome() })).unwrap();
+    follower.wait_for_view(FollowerView::is_attached).await;
+    follower.stop.cancel();
+    assert_eq!(stub.message().await, FromFollower::Goodbye);
+    drop(attach.out);
+    stub.detached().await;
+
+    let retry = stub.hello().await;
+    assert_eq!(retry.hello.intent, wire::message::Intent::Leave);
+    retry.out.send(ToFollower::Goodbye(wire::message::GoodbyeAnswer::Accepted)).unwrap();
+    drop(retry);
+    stub.detached().await;
+    in_time(follower.task).await.unwrap().unwrap();
+    stub.stop_without_events().await;
+}
+
+#[tokio::test]
 async fn answered_pings_and_missed_rounds_are_counted_once() {
     let mut stub = start_stub().await;
     let settings = settings(2, stub.peer(None));

@@ -204,6 +204,7 @@ fn hello() -> FromFollower {
         rest: None,
         service: None,
         invitation: None,
+        intent: wire::message::Intent::First,
     })
 }
 

@@ -150,6 +150,7 @@ pub(crate) fn welcome() -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
+        answers_goodbye: false,
     }
 }
 

@@ -98,6 +98,9 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         _ if incident.is_some_and(|incident| incident.by_operator) && now.until_ms.is_some() => {
             step("operator", "An operator made this decision, so no repair ends it. An operator can lift it.", None)
         }
+        _ if now.refused.is_some() => {
+            step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
+        }
         _ if now.out && standing != Standing::Banned => {
             step("left", "Start the node, or its service, to earn points again.", Some("run"))
         }

@@ -52,10 +52,11 @@ pub async fn explain(
     let part = &app.part;
     let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
     let warnings = Arc::clone(&part.warnings.borrow());
+    let refused = part.alerts.refused_members().clone();
     let work = move || {
         let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        match crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings) {
+        match crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings, &refused) {
             Ok(body) => Ok(ReadResponse { freshness, applied, body }),
             Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
                 Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))

@@ -18,12 +18,13 @@ use super::{Background, checks, situation};
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
 
-const FACTS: [(u16, &str); 6] = [
+const FACTS: [(u16, &str); 7] = [
     (fact::LATE, "An answer arrived too late."),
     (fact::STALE_NONCE, "It answered a ping of an earlier round, or answered twice."),
     (fact::OUT_OF_TURN, "It sent an answer that belongs to no ping."),
     (fact::MALFORMED, "It sent an invalid message."),
     (fact::FLOOD, "It sent too many messages, so its connection was closed."),
+    (fact::TURNED_AWAY, "A super had turned it away, because of load or a limit of the cluster. That gives no strike."),
     (fact::UNCONFIRMED, "Most other nodes were silent at that moment too, so the super may have been cut off."),
 ];
 
@@ -251,6 +252,13 @@ const fn exception_sentences(exception: Exception, was_expelled: bool) -> (Optio
         Exception::Retired => (
             Some("The verdict had no effect, because the owner had retired the node."),
             Some("A retired node is not paid."),
+        ),
+        Exception::Outage => (
+            Some(
+                "The verdict had no effect: the node was not seen since an outage of the supers, which may have lost \
+                 its goodbye. It left the queue without a strike.",
+            ),
+            None,
         ),
         Exception::SuspectRound => {
             (Some("The verdict had no effect, because a suspect round only ends suspensions."), None)

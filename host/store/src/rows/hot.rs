@@ -80,6 +80,7 @@ mod tests {
             excused_absence_rounds: draw.number() as u16,
             pending_ban: None,
             tally: None,
+            is_unseen_since_outage: false,
         }
     }
 

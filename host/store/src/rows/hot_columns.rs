@@ -94,7 +94,7 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         hot.claimed.0.cast_unsigned(),
         hot.penalties.0.cast_unsigned(),
         code_of(&PRESENCES, &hot.presence),
-        hot.trusted_up.into(),
+        u64::from(hot.trusted_up) | u64::from(hot.is_unseen_since_outage) << 1,
         hot.last_up.0,
         hot.last_pinged_by.into(),
         hot.excluded_at.0,
@@ -117,6 +117,7 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
     let mut numbers = numbers.into_iter();
     let mut next = || numbers.next().unwrap_or(0);
     let number = MemberNumber(u32::try_from(next()).ok()?.wrapping_add(position));
+    let flags;
     let mut hot = Hot {
         queue_state: value_of(&QUEUE_STATES, next())?,
         standing: value_of(&STANDINGS, next())?,
@@ -128,7 +129,11 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
         claimed: Points(next().cast_signed()),
         penalties: Points(next().cast_signed()),
         presence: value_of(&PRESENCES, next())?,
-        trusted_up: next() != 0,
+        trusted_up: {
+            flags = next();
+            flags & 1 != 0
+        },
+        is_unseen_since_outage: flags & 2 != 0,
         last_up: RoundId(next()),
         last_pinged_by: next().try_into().ok()?,
         excluded_at: RoundId(next()),

@@ -63,6 +63,8 @@ pub struct Health {
     pub is_disputed: bool,
     /// Whether this super is excluded, because its state differs from that of the majority.
     pub has_wrong_state: bool,
+    /// The number of members that find no place, and the alert about them.
+    pub refused_members: Option<(usize, Alert)>,
     pub checks: CheckHealth,
     /// How far back history reaches; `None` until this super has a cluster and has measured its history.
     pub history: Option<Reach>,
@@ -162,6 +164,7 @@ impl Health {
             all.push(alert.about(slot));
         }
         all.extend(self.decision_alerts());
+        all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
         all.extend(self.unapproved_policies.iter().map(Unapproved::alert));
         all.extend(self.checks.alerts.iter().cloned());
         all.extend(self.history.as_ref().and_then(history::alert));

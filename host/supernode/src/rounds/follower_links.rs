@@ -147,6 +147,11 @@ impl FollowerLinks {
         self.links.contains_key(node)
     }
 
+    /// Whether the node has a stream on which it was pinged.
+    pub fn was_pinged(&self, node: &NodeId) -> bool {
+        self.links.get(node).is_some_and(|link| link.pinged_us != 0)
+    }
+
     /// Sends a message to a node. Returns `false` if the node has no stream or its message queue is full. A full queue
     /// closes the stream.
     pub fn send(&self, node: &NodeId, message: ToFollower) -> bool {

@@ -35,6 +35,8 @@ impl Supernode {
     pub(super) fn handle_settlement(&mut self, round: RoundId) {
         self.publish_order(round);
         self.excluded_members = self.group.read(State::excluded_members);
+        self.spare_streams = None;
+        self.group.read(|state| self.refused_members.update(state));
         let row = self.seat_row();
         self.availability.note_settlement(round, row.as_ref());
         self.followers.forget_replacements(self.now_us());

@@ -1,9 +1,9 @@
 //! Answers the hello of a follower with a welcome or a refusal. The kernel decides whether the follower may attach, and
 //! whether a join must be committed first.
 
-use kernel::members::reception::{Arrival, HelloAnswer, SuperLoad};
+use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad};
 use kernel::members::{Hello, HelloRejection};
-use kernel::{Command, Rejection, Reply};
+use kernel::{Command, NodeId, Rejection, Reply};
 use net::cluster_time::system_time_ms;
 use wire::message::Role;
 
@@ -15,12 +15,23 @@ use crate::rounds::main_loop::{Supernode, TaskResult};
 impl Supernode {
     /// Handles the hello of a new stream.
     pub(super) fn handle_hello(&mut self, attach: Box<AttachRequest>) {
+        self.answer_hello(attach, false);
+    }
+
+    /// `is_current`: whether this super has caught up with the leader since the hello arrived.
+    fn answer_hello(&mut self, attach: Box<AttachRequest>, is_current: bool) {
         let node = attach.node;
         if attach.hello.role != Role::Follower {
             return self.refuse(*attach, HelloRejection::WrongRole);
         }
         let hello = self.kernel_hello(&attach);
         let checked = self.group.read(|state| state.check_hello(&hello));
+        if attach.hello.intent == Intent::Leave && !matches!(checked, Err(HelloRejection::WrongCluster { .. })) {
+            return self.handle_leaving_hello(attach);
+        }
+        if !is_current && checked.as_ref().is_err_and(HelloRejection::may_be_stale) {
+            return self.catch_up(attach);
+        }
         let (from, now_us) = ((attach.ip, hello.join.port), self.now_us());
         // This lookup also records the attempt, which a refused hello must not do.
         let same_key = checked
@@ -32,7 +43,14 @@ impl Supernode {
         match self.load().answer_hello(checked, arrival) {
             HelloAnswer::Welcome => self.accept(*attach),
             HelloAnswer::Wait => self.queue_hello(attach),
-            HelloAnswer::Full(refusal) => self.refuse_when_full(*attach, refusal),
+            HelloAnswer::Full(refusal) => match self.take_spare_stream(&attach) {
+                Some(displaced) => {
+                    self.excuse_in_open_walks(&displaced);
+                    self.close(&displaced, Some(refusal));
+                    self.answer_hello(attach, is_current);
+                }
+                None => self.refuse_when_full(*attach, refusal),
+            },
             HelloAnswer::Join => {
                 self.followers.begin_join(node, attach.stream);
                 let (group, results) = (self.group.clone(), self.results_tx.clone());
@@ -48,6 +66,58 @@ impl Supernode {
                 }
                 self.refuse(*attach, refusal);
             }
+        }
+    }
+
+    /// Answers a hello again when this super has applied all that the leader has committed.
+    fn catch_up(&mut self, attach: Box<AttachRequest>) {
+        if self.load().has_too_many_joins() {
+            return self.refuse_for_now(*attach);
+        }
+        self.followers.begin_join(attach.node, attach.stream);
+        let (group, results) = (self.group.clone(), self.results_tx.clone());
+        self.spawn_until_drain("catching up for a hello", async move {
+            let is_current = group.linearizable().await.is_ok();
+            let _stopped = results.send(TaskResult::CaughtUp { attach, is_current }).await;
+        });
+    }
+
+    pub(super) fn handle_caught_up(&mut self, attach: Box<AttachRequest>, is_current: bool) {
+        if !self.followers.finish_join(&attach.node, attach.stream) {
+            return;
+        }
+        if is_current { self.answer_hello(attach, true) } else { self.refuse_for_now(*attach) }
+    }
+
+    fn refuse_for_now(&mut self, attach: AttachRequest) {
+        let load = self.load();
+        let refusal = self.group.read(|state| load.busy(state));
+        self.refuse(attach, refusal);
+    }
+
+    /// The follower that must give its place to this hello.
+    fn take_spare_stream(&mut self, attach: &AttachRequest) -> Option<NodeId> {
+        let seat = self.seat_row()?.seat;
+        let (followers, spare) = (&self.followers, &mut self.spare_streams);
+        self.group.read(|state| {
+            if !state.may_displace(&attach.node, attach.hello.intent, seat) {
+                return None;
+            }
+            let nodes = followers.iter().map(|(node, _)| *node);
+            let spare = spare.get_or_insert_with(|| nodes.filter(|node| state.has_spare_stream(node, seat)).collect());
+            // A stream that is newer than the last round may be its member's only one.
+            std::iter::from_fn(|| spare.pop()).find(|node| followers.was_pinged(node))
+        })
+    }
+
+    fn excuse_in_open_walks(&mut self, node: &NodeId) {
+        self.walks.iter_mut().for_each(|open_walk| open_walk.walk.excuse_member(node));
+    }
+
+    /// Records that a limit leaves a node without a place.
+    fn note_refused(&self, attach: &AttachRequest, limit: &str) {
+        if attach.hello.intent != Intent::Additional {
+            self.group.read(|state| self.refused_members.insert(attach.node, limit, state));
         }
     }
 
@@ -73,6 +143,7 @@ impl Supernode {
                 "this super is full; sending followers to other supers"
             );
         }
+        self.note_refused(&attach, &format!("the super: {} followers", self.max_followers));
         self.refuse(attach, refusal);
     }
 
@@ -144,10 +215,15 @@ impl Supernode {
         {
             walk.count_refusal();
         }
+        if let HelloRejection::Full { what, .. } = &refusal {
+            self.note_refused(&attach, what);
+        }
         let excused_us = refusal.excused_ms(self.timing.interval_us / 1_000).saturating_mul(1_000);
-        if excused_us > 0 && self.group.read(|state| state.queue.binary_search(&attach.node).is_ok()) {
+        // The member's other super can judge it. An excuse here would hide its misses there.
+        let needs_excuse = excused_us > 0 && attach.hello.intent != Intent::Additional;
+        if needs_excuse && self.group.read(|state| state.queue.binary_search(&attach.node).is_ok()) {
             self.excused.insert(attach.node, self.now_us().saturating_add(excused_us));
-            self.walks.iter_mut().for_each(|open_walk| open_walk.walk.excuse_member(&attach.node));
+            self.excuse_in_open_walks(&attach.node);
         }
         let _gone = attach.answer.send(Err(self.load().refusal_message(refusal)));
     }

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt as _;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
+use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::OpenRound;
 use kernel::round::leader::LeaderRounds;
@@ -39,9 +40,10 @@ use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
 use crate::group::{Group, GroupError, Leadership};
-use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage};
+use crate::mailbox::{AttachRequest, FollowerEvent, RoundMessage, StreamId};
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
+use crate::refused_members::RefusedMembers;
 
 mod changes;
 mod messages;
@@ -75,6 +77,8 @@ pub struct SupernodeParts {
     pub checker: Checker,
     /// The connected followers, published for other tasks.
     pub streams: ConnectedFollowers,
+    /// The members that found no place, published for other tasks.
+    pub refused_members: RefusedMembers,
     /// The ping order of the last settled round, published for other tasks.
     pub order: watch::Sender<PingOrder>,
     /// The early warnings, which followers receive with their status.
@@ -121,6 +125,9 @@ pub struct Supernode {
     pub(super) max_followers: usize,
     /// Number of hellos that were refused because of that limit.
     pub(super) refused_when_full: u64,
+    pub(super) refused_members: RefusedMembers,
+    /// The followers that may be displaced; `None` until a hello needs a place after the last settlement.
+    pub(super) spare_streams: Option<Vec<NodeId>>,
     /// Number of handshakes that the listener had rejected for load by the time of the last partial report.
     pub(super) rejected_handshakes: u64,
     mailbox: mpsc::Receiver<FollowerEvent>,
@@ -194,6 +201,10 @@ pub(super) struct PendingSettlement {
 pub(super) enum TaskResult {
     /// The proposed join was accepted or rejected, or got no answer.
     Joined { attach: Box<AttachRequest>, reply: Result<Result<Reply, Rejection>, GroupError> },
+    /// This super has caught up with the leader before it refuses a hello, or has failed to.
+    CaughtUp { attach: Box<AttachRequest>, is_current: bool },
+    /// A goodbye was answered, or got no answer.
+    Left { node: NodeId, stream: StreamId, answer: Result<GoodbyeAnswer, GroupError> },
     /// A settlement succeeded or failed.
     Settled { round: RoundId, reply: Result<Result<Reply, Rejection>, GroupError> },
     /// The joins with services were answered.
@@ -246,6 +257,8 @@ impl Supernode {
             gate: parts.gate,
             max_followers: parts.max_followers,
             refused_when_full: 0,
+            refused_members: parts.refused_members,
+            spare_streams: None,
             mailbox: parts.mailbox,
             super_messages: parts.super_messages,
             results_tx,
@@ -442,6 +455,7 @@ impl Supernode {
 
     pub(super) fn handle_attached(&mut self, node: &NodeId) {
         self.excused.remove(node);
+        self.refused_members.remove(node);
         self.count_streams();
         for open_walk in &mut self.walks {
             open_walk.walk.attach(node);
@@ -474,6 +488,8 @@ impl Supernode {
     fn handle_result(&mut self, done: TaskResult) {
         match done {
             TaskResult::Joined { attach, reply } => self.handle_joined(attach, reply),
+            TaskResult::CaughtUp { attach, is_current } => self.handle_caught_up(attach, is_current),
+            TaskResult::Left { node, stream, answer } => self.handle_left(node, stream, answer),
             TaskResult::Settled { round, reply } => self.handle_settle_reply(round, reply),
             TaskResult::CommittedServices { has_progress } => self.handle_committed_services(has_progress),
         }

@@ -58,8 +58,9 @@ fn a_hello() -> impl Strategy<Value = Hello> {
         any::<u16>(),
         option::of(service),
         option::of(proptest::collection::vec(any::<u8>(), 1..=SECRET_BYTES)),
+        proptest::sample::select(vec![Intent::Attach, Intent::First, Intent::Additional, Intent::Leave]),
     )
-        .prop_map(|(role, (cluster, name, software, rest), version, port, service, invitation)| Hello {
+        .prop_map(|(role, (cluster, name, software, rest), version, port, service, invitation, intent)| Hello {
             cluster,
             role,
             name,
@@ -69,6 +70,7 @@ fn a_hello() -> impl Strategy<Value = Hello> {
             rest,
             service,
             invitation,
+            intent,
         })
 }
 
@@ -205,6 +207,7 @@ fn a_welcome() -> impl Strategy<Value = Welcome> {
             policies,
             time_ms: Some(a).filter(|ms| *ms > 0),
             public_url: has_leader.then(|| "https://ward.example.org".into()),
+            answers_goodbye: has_leader,
         },
     )
 }
@@ -218,6 +221,8 @@ fn any_super_message() -> impl Strategy<Value = ToFollower> {
         any::<u64>().prop_map(|nonce| ToFollower::Pong { nonce }),
         a_status().prop_map(ToFollower::Status),
         Just(ToFollower::Alive),
+        Just(ToFollower::Goodbye(GoodbyeAnswer::Accepted)),
+        Just(ToFollower::Goodbye(GoodbyeAnswer::OverLimit)),
     ]
 }
 
@@ -405,6 +410,7 @@ fn the_encoding_is_stable() {
         rest: Some("a:1".into()),
         service: None,
         invitation: None,
+        intent: Intent::Attach,
     };
     let pong = Pong {
         round: ping.round,
@@ -453,6 +459,7 @@ fn the_encoding_is_stable() {
         policies: None,
         time_ms: None,
         public_url: None,
+        answers_goodbye: false,
     };
     let policy = |seed, name: &str| PolicyName { digest: Digest([seed; 32]), name: name.into(), version: "1".into() };
     let scheduled =

@@ -58,6 +58,7 @@ fn fuzz_frames_of_followers() {
         rest: Some("192.0.2.1:8081".into()),
         service: Some(Service::new(443, "/a", "example.org").unwrap()),
         invitation: Some(vec![9; 24]),
+        intent: wire::message::Intent::First,
     };
     let pong = Pong { round, term, nonce, version, data: 5, address: "192.0.2.1:7101".into() };
     let sent = [FromFollower::Hello(hello), FromFollower::Pong(pong), FromFollower::Ping(PING), FromFollower::Goodbye];
@@ -85,6 +86,7 @@ fn fuzz_frames_of_supers() {
         policies: None,
         time_ms: Some(1_767_225_600_000),
         public_url: None,
+        answers_goodbye: false,
     };
     let sent = [ToFollower::Welcome(welcome), ToFollower::Ping(PING), ToFollower::Pong { nonce: 7 }, ToFollower::Alive];
     let frame = |message| pb::SuperFrame { message: Some(convert::write_super_message(message)), time_ms: Some(300) };

@@ -45,6 +45,7 @@ fn welcome(observers: u32) -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
+        answers_goodbye: false,
     }
 }
 
@@ -206,4 +207,28 @@ async fn a_restore_is_followed_only_when_the_other_supers_are_gone() {
     assert!(!selector.handle_restore_offer(&at(1)), "one super still answers");
     selector.handle_failure(&at(3));
     assert!(selector.handle_restore_offer(&at(1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_super_that_stalls_gets_growing_pauses_however_long_the_attempts_take() {
+    let mut selector = selector(&[at(1)]);
+    for most_ms in [500, 1_000, 2_000, 4_000] {
+        let (to, _) = next(&mut selector).await;
+        tokio::time::advance(Duration::from_secs(5)).await;
+        assert!((most_ms / 2..=most_ms).contains(&selector.handle_stall(&to).as_millis()));
+    }
+    assert_eq!(selector.stalls(&at(1)), 4);
+    let to = attach(&mut selector, 1).await;
+    assert_eq!(selector.stalls(&to), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_super_is_dialled_again_when_the_last_stream_is_lost() {
+    let mut selector = selector(&[1, 2].map(at));
+    let first = attach(&mut selector, 2).await;
+    let (full, _) = next(&mut selector).await;
+    selector.handle_rejection(&full, &HelloRejection::Busy { retry_ms: 100_000 }.into());
+    selector.handle_loss(&first);
+    let dialled = [next(&mut selector).await, next(&mut selector).await];
+    assert!(dialled.iter().any(|(to, waited)| *to == full && *waited <= 1_000));
 }

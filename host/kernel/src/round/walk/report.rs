@@ -52,7 +52,8 @@ impl Walk {
                 PingState::Void | PingState::Waiting | PingState::Live => partial.void.set(position),
             }
             let late = if late { fact::LATE } else { 0 };
-            let facts = member.facts | late | if unconfirmed { fact::UNCONFIRMED } else { 0 };
+            let turned_away = if member.refused && result == PingState::Void { fact::TURNED_AWAY } else { 0 };
+            let facts = member.facts | late | turned_away | if unconfirmed { fact::UNCONFIRMED } else { 0 };
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }
@@ -82,7 +83,8 @@ impl Walk {
     /// silence is unconfirmed.
     fn check_silence(&self, position: u32, result: PingState) -> (PingState, bool) {
         let Some(member) = self.members.get(position as usize) else { return (result, false) };
-        if result == PingState::Absent && member.refused {
+        // After a change of address, this super may still ping the member's dead stream.
+        if member.refused && matches!(result, PingState::Absent | PingState::Missed) {
             return (PingState::Void, false);
         }
         let expected = self.is_expected(position);

@@ -679,10 +679,13 @@ fn the_silence_of_a_member_that_was_gone_before_is_unconfirmed_while_the_others_
 }
 
 #[test]
-fn the_absence_of_a_member_that_was_refused_does_not_count() {
-    let mut walk = walk_with_expected_members(2);
-    queue(2).iter().for_each(|node| walk.detach(node));
-    walk.excuse_member(&NodeId([1; 32]));
-    run(&mut walk, |_, _, _| {});
-    assert_eq!(result_letters(&walk.build_partial(|_, _| false)), "av");
+fn the_silence_of_a_member_that_was_refused_does_not_count() {
+    for (has_dead_stream, letters) in [(false, "av"), (true, "mv")] {
+        let mut walk = walk_with_expected_members(2);
+        queue(2).iter().filter(|_| !has_dead_stream).for_each(|node| walk.detach(node));
+        walk.excuse_member(&NodeId([1; 32]));
+        run(&mut walk, |_, _, _| {});
+        let partial = walk.build_partial(|_, _| false);
+        assert_eq!((result_letters(&partial), facts(&partial, 1)), (letters.into(), fact::TURNED_AWAY));
+    }
 }

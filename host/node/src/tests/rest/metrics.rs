@@ -51,7 +51,7 @@ const ALL_ROLES: [&str; 10] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 57] = [
+const SUPER: [&str; 58] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -78,6 +78,7 @@ const SUPER: [&str; 57] = [
     "pingward_loop_lag_ms",
     "pingward_loop_lag_seconds",
     "pingward_members",
+    "pingward_members_refused",
     "pingward_members_with_strikes",
     "pingward_moves_held",
     "pingward_open",

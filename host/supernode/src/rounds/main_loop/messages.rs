@@ -2,7 +2,7 @@
 
 use kernel::members::HelloRejection;
 use kernel::round::walk::MessageResult;
-use kernel::{Command, Leave, NodeId, ProtocolVersion, ReportOutdated};
+use kernel::{Command, NodeId, ProtocolVersion, ReportOutdated};
 use wire::message::{FromFollower, ToFollower};
 
 use super::Supernode;
@@ -58,8 +58,8 @@ impl Supernode {
                 }
             }
             FromFollower::Goodbye => {
-                if self.followers.record_goodbye(&node) && self.group.read(|state| state.can_leave(&node)) {
-                    self.propose_detached("goodbye", node, Command::Leave(Leave { node, now_ms: self.group.now_ms() }));
+                if self.followers.record_goodbye(&node) {
+                    self.handle_goodbye(node, stream);
                     None
                 } else {
                     self.newest_walk().map(|walk| walk.receive_unsolicited(&node))

@@ -14,8 +14,8 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wire::message::{
-    FromFollower, Hello, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind, SlotPolicies, ToFollower,
-    Welcome,
+    FromFollower, GoodbyeAnswer, Hello, Intent, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind,
+    SlotPolicies, ToFollower, Welcome,
 };
 
 use super::*;
@@ -65,6 +65,7 @@ async fn rig_with_rounds(interval_ms: u64) -> (Rig, Supernode) {
         key,
         group: group.clone(),
         streams,
+        refused_members: RefusedMembers::default(),
         events: Events::new(1),
         order: watch::channel(PingOrder::default()).0,
         gate: Gate::new(Limits::GRPC, Counter::default()),
@@ -105,6 +106,7 @@ fn hello(stream: u64) -> Client {
             rest: None,
             service: None,
             invitation: None,
+            intent: Intent::First,
         },
         ip: [127, 0, 0, 1].into(),
         source_port: 7101,
@@ -210,6 +212,41 @@ async fn only_the_first_goodbye_of_a_stream_reaches_the_log() {
     rig.wait_until_closed(from).await;
     timeout(HANG_TIMEOUT, applied.wait_for(|applied| applied.index.0 > back.0)).await.unwrap().unwrap();
     assert_eq!((back.0, applied.borrow().index.0), (joined.0 + 2, joined.0 + 3));
+    rig.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_goodbye_is_answered_and_its_retry_does_not_join_again() {
+    let (rig, supernode) = rig().await;
+    rig.run(supernode).await;
+    let mut from = rig.attach(1).await;
+    rig.send(1, FromFollower::Goodbye).await;
+    let accepted = ToFollower::Goodbye(GoodbyeAnswer::Accepted);
+    while timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap() != accepted {}
+    let left = rig.group.read(|state| state.meta.applied);
+
+    let Client { mut attach, mut from, .. } = hello(2);
+    attach.hello.intent = Intent::Leave;
+    rig.mailbox.send(FollowerEvent::Attach(attach)).await.unwrap();
+    assert_eq!(timeout(HANG_TIMEOUT, receive(&mut from)).await.unwrap(), accepted);
+    assert_eq!(rig.group.read(|state| (state.meta.applied, state.can_leave(&FOLLOWER))), (left, false));
+    rig.end().await;
+}
+
+#[tokio::test]
+async fn a_node_that_a_lagging_super_does_not_know_yet_is_not_refused() {
+    let (rig, mut supernode) = rig().await;
+    rig.propose(testing::raise_level(FeatureLevel::NEWEST, rig.group.now_ms())).await;
+    let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
+    rig.operate(Operation::ChangeSettings(vec![close])).await;
+    let Client { mut attach, welcome, from: _open } = hello(1);
+    attach.hello.invitation = Some(b"secret".into());
+    supernode.handle_hello(attach);
+    let terms = Terms::default();
+    rig.operate(Operation::Invite { digest: Digest::of(b"secret"), valid_ms: 3_600_000, uses: 1, terms }).await;
+    rig.run(supernode).await;
+    let answer = timeout(HANG_TIMEOUT, welcome).await.unwrap().unwrap();
+    assert!(answer.is_ok(), "{answer:?}");
     rig.end().await;
 }
 

@@ -1,0 +1,169 @@
+//! How a super answers a goodbye, and what becomes of a member whose goodbye no super could take. See
+//! `protocol.md#goodbye`.
+//!
+//! During an outage of the supers, a member that stops properly looks like one that crashes. So a member that no super
+//! has pinged since an outage leaves the queue without a strike, in the first round in which its absence would count.
+
+use crate::base::limits::GOODBYE_WAIT_MS;
+use crate::members::{ABSENCE_COUNTED, Hot, QueueState, REMOVED_BY_RESTORE};
+use crate::round::merge::bit;
+use crate::round::{Presence, Report, fact};
+use crate::{FeatureLevel, Meta, NodeId, Rejection, Reply, State};
+
+/// The cluster's answer to a goodbye.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GoodbyeAnswer {
+    /// The node is leaving the queue, or is out of it.
+    Accepted,
+    /// The member has used up its goodbyes, so it stays in the queue.
+    OverLimit,
+}
+
+impl GoodbyeAnswer {
+    /// The answer after a [`Leave`](crate::Leave) was committed.
+    pub const fn of(reply: &Result<Reply, Rejection>) -> Self {
+        if matches!(reply, Err(Rejection::SlowDown)) { Self::OverLimit } else { Self::Accepted }
+    }
+}
+
+impl State {
+    /// The answer to a goodbye that would change nothing; `None` if a [`Leave`](crate::Leave) must be committed.
+    pub fn answer_goodbye(&self, node: &NodeId, now_ms: u64) -> Option<GoodbyeAnswer> {
+        match self.members.get(node).filter(|_| self.can_leave(node)) {
+            None => Some(GoodbyeAnswer::Accepted),
+            Some(member) => member.profile.is_over_goodbye_limit(now_ms).then_some(GoodbyeAnswer::OverLimit),
+        }
+    }
+}
+
+/// A round in which no majority of the supers worked throughout, so that a goodbye may have been lost.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outage {
+    /// One bit for each seat that has opened for followers again. Its pings were sent after the outage.
+    reopened: u8,
+}
+
+impl Outage {
+    /// `meta` must have the seats from before the report's round.
+    pub(crate) fn of(report: &Report, meta: &Meta) -> Option<Self> {
+        let (mut seats, mut steady, mut reopened, mut is_new) = (0, 0, 0, false);
+        // A super that has never reported had no followers.
+        for row in meta.seats.iter().filter(|row| row.open_since_ms != 0) {
+            let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) else { continue };
+            let has_reopened = seat.open_since_ms != row.open_since_ms;
+            // A goodbye outlasts a shorter pause.
+            let is_steady = seat.reported && !has_reopened && seat.lag_ms < GOODBYE_WAIT_MS / 2;
+            seats += 1;
+            steady += u32::from(is_steady);
+            reopened |= if has_reopened { bit(seat.seat) } else { 0 };
+            is_new |= !is_steady && (seat.reported || row.reported);
+        }
+        (meta.level >= FeatureLevel::SIX && is_new && steady * 2 <= seats).then_some(Self { reopened })
+    }
+}
+
+impl Hot {
+    /// Tracks whether the member was seen since an outage, and makes it leave if its absence would count. Call this
+    /// after the round's observations are stored. `pinged` has one bit for each seat.
+    pub(crate) fn note_outage(&mut self, outage: Option<Outage>, pinged: u8, facts: u16, is_trusted: bool) {
+        let is_absent = is_trusted && self.presence == Presence::Down && facts & fact::ABSENT != 0;
+        if self.is_unseen_since_outage && is_absent && self.queue_state == QueueState::Queued {
+            (self.queue_state, self.excused_absence_rounds) = (QueueState::Leaving, REMOVED_BY_RESTORE);
+        }
+        self.is_unseen_since_outage = match outage {
+            // The member was gone before the outage.
+            _ if self.excused_absence_rounds == ABSENCE_COUNTED => false,
+            Some(outage) => pinged & outage.reopened == 0,
+            None => self.is_unseen_since_outage && pinged == 0,
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::limits::GOODBYES;
+    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::settlement::exceptions::Exception;
+    use crate::{Command, Leave, RowWrite, Settings, testing};
+
+    /// A cluster with the member A, whose super has reported.
+    fn cluster(level: FeatureLevel) -> World {
+        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+        world.raise_level(level);
+        world.apply(Command::Join(world.join("A")));
+        world.settle(&SimulatedRound::default());
+        settle(&mut world, Presence::Up, 1);
+        world
+    }
+
+    /// Settles a round in which A is absent unless it is up. Returns its exceptions.
+    fn settle(world: &mut World, presence: Presence, open_since_ms: u64) -> Vec<Exception> {
+        let having = |wanted| (presence == wanted).then(|| node("A")).into_iter().collect();
+        let (down, unknown) = (having(Presence::Down), having(Presence::Unknown));
+        let mut settle = world.settlement(&SimulatedRound { down, unknown, ..SimulatedRound::default() });
+        let (report, is_up) = (&mut settle.report, presence == Presence::Up);
+        (report.pinged, report.facts) = (vec![is_up.into()], vec![if is_up { 0 } else { fact::ABSENT }]);
+        report.seats = vec![crate::round::SeatReport { open_since_ms, ..testing::seat_report(Vec::new()) }];
+        let writes = world.apply(Command::Settle(Box::new(settle))).writes;
+        let record =
+            writes.into_iter().find_map(|write| if let RowWrite::Round(row) = write { Some(row) } else { None });
+        record.unwrap().exceptions.into_iter().flatten().map(|(_, exception)| exception).collect()
+    }
+
+    #[test]
+    fn only_a_member_that_was_not_seen_since_an_outage_leaves_without_a_strike() {
+        use Presence::{Down, Unknown, Up};
+        for (level, rounds, leaves) in [
+            (FeatureLevel::SIX, &[(Unknown, 2), (Unknown, 2)][..], true),
+            (FeatureLevel::FIVE, &[(Unknown, 2), (Unknown, 2)], false),
+            (FeatureLevel::SIX, &[(Unknown, 1), (Unknown, 1)], false),
+            (FeatureLevel::SIX, &[(Unknown, 2), (Up, 2)], false),
+            (FeatureLevel::SIX, &[(Up, 2), (Unknown, 2)], false),
+            (FeatureLevel::SIX, &[(Down, 1), (Unknown, 2)], false),
+        ] {
+            let mut world = cluster(level);
+            for (presence, open_since_ms) in rounds {
+                settle(&mut world, *presence, *open_since_ms);
+            }
+            let exceptions = settle(&mut world, Down, rounds[1].1);
+            let hot = &world.state.members[&node("A")].hot;
+            let seen = (hot.queue_state.is_out(), hot.strikes == 0, exceptions.contains(&Exception::Outage));
+            assert_eq!(seen, (leaves, leaves, leaves), "{level:?} {rounds:?}");
+        }
+    }
+
+    #[test]
+    fn the_failure_of_a_minority_is_no_outage() {
+        let mut meta = cluster(FeatureLevel::SIX).state.meta;
+        let seats = || (0..3).map(crate::Seat);
+        meta.seats = seats().map(|seat| crate::round::SeatRow { seat, ..meta.seats[0].clone() }).collect();
+        for failed in 0..=3 {
+            let of = |seat: crate::Seat| crate::round::SeatReport {
+                seat,
+                reported: seat.0 >= failed,
+                ..testing::seat_report(Vec::new())
+            };
+            let report = Report { seats: seats().map(of).collect(), ..Report::default() };
+            assert_eq!(Outage::of(&report, &meta).is_some(), failed >= 2);
+        }
+    }
+
+    #[test]
+    fn a_goodbye_over_the_limit_is_answered_as_such_and_a_repeated_one_counts_once() {
+        let (mut world, node) = (cluster(FeatureLevel::SIX), node("A"));
+        for _ in 0..GOODBYES {
+            assert_eq!(world.state.answer_goodbye(&node, world.now_ms), None);
+            for _ in 0..2 {
+                let reply = world.apply(Command::Leave(Leave { node, now_ms: world.now_ms })).reply;
+                assert_eq!(GoodbyeAnswer::of(&reply), GoodbyeAnswer::Accepted);
+            }
+            assert_eq!(world.state.answer_goodbye(&node, world.now_ms), Some(GoodbyeAnswer::Accepted));
+            world.apply(Command::Join(world.join("A"))).reply.unwrap();
+            settle(&mut world, Presence::Up, 1);
+        }
+        assert_eq!(world.state.answer_goodbye(&node, world.now_ms), Some(GoodbyeAnswer::OverLimit));
+        let reply = world.apply(Command::Leave(Leave { node, now_ms: world.now_ms })).reply;
+        assert_eq!(GoodbyeAnswer::of(&reply), GoodbyeAnswer::OverLimit);
+    }
+}
