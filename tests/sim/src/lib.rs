@@ -3,7 +3,8 @@
 //! declare maintenance. The network splits into partitions, drops packets, and delays, duplicates and reorders messages.
 //!
 //! An oracle knows the true state of all nodes and checks invariants after every event. No member gets a strike that it
-//! does not deserve, each member that answers and may be paid is paid, and no super has or gives a wrong answer.
+//! does not deserve, each member that answers and may be paid is paid, the pool lists exactly the services that work, and
+//! no super has or gives a wrong answer.
 //!
 //! Runs are deterministic: the same seed gives the same events in the same order. `cargo run --release --bin sim --
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
@@ -39,7 +40,7 @@ mod services;
 mod supers;
 mod world;
 
-pub use faults::FaultKind;
+pub use faults::{FaultKind, Script};
 use world::World;
 
 /// Simulated time, µs.
@@ -71,6 +72,8 @@ pub enum PlantedBug {
     ConfirmedFailures,
     /// A follower loses its files at each restart, and then knows only the supers of its config.
     LostFiles,
+    /// The cluster stays at feature level 5, whose rules for checks and the pool have known faults.
+    LevelFive,
     /// Disks confirm a sync without writing.
     LyingDisk,
     /// Linearizable reads return the local state.
@@ -102,9 +105,33 @@ pub enum Scenario {
     Keys,
     /// The network admits only invited followers. Some of them start without an invitation, or with a false one.
     Invitations,
+    /// A short run with a fixed order of faults.
+    Scripted(Script),
 }
 
 impl Scenario {
+    /// The options of the command line that select a scenario.
+    pub const FLAGS: [(&str, Self); 13] = [
+        ("--paths", Self::Paths),
+        ("--short-paths", Self::ShortRounds),
+        ("--real", Self::Real),
+        ("--failovers", Self::Failovers),
+        ("--long", Self::Long),
+        ("--services", Self::Services),
+        ("--keys", Self::Keys),
+        ("--invitations", Self::Invitations),
+        ("--blind-supers", Self::Scripted(Script::BlindSupers)),
+        ("--two-families", Self::Scripted(Script::TwoFamilies)),
+        ("--stopping-origin", Self::Scripted(Script::StoppingOrigin)),
+        ("--goodbyes", Self::Scripted(Script::Goodbyes)),
+        ("--full-supers", Self::Scripted(Script::FullSupers)),
+    ];
+
+    /// Whether followers provide services, and checks are enforced.
+    const fn has_services(self) -> bool {
+        matches!(self, Self::Services | Self::Scripted(_))
+    }
+
     /// Whether lossy paths are the only faults.
     const fn has_bad_paths(self) -> bool {
         matches!(self, Self::Paths | Self::ShortRounds)

@@ -12,7 +12,8 @@
 //! runs 100,000 rounds for each seed. `--real` uses the program's real Raft. `--seconds` sets the simulated time
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
-//! `--invitations` admits only invited followers. `--payouts` adds payouts to any of these.
+//! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
+//! `--payouts` adds payouts to any of these.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -35,18 +36,7 @@ fn main() -> ExitCode {
     let (mut seed, mut seeds) = (None, 0..200);
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
-        let scenario = match argument.as_str() {
-            "--paths" => Some(Scenario::Paths),
-            "--short-paths" => Some(Scenario::ShortRounds),
-            "--failovers" => Some(Scenario::Failovers),
-            "--services" => Some(Scenario::Services),
-            "--keys" => Some(Scenario::Keys),
-            "--invitations" => Some(Scenario::Invitations),
-            "--long" => Some(Scenario::Long),
-            "--real" => Some(Scenario::Real),
-            _ => None,
-        };
-        if let Some(scenario) = scenario {
+        if let Some((_, scenario)) = Scenario::FLAGS.into_iter().find(|(flag, _)| *flag == argument) {
             options.scenario = scenario;
             continue;
         }
@@ -65,7 +55,8 @@ fn main() -> ExitCode {
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [--paths | --short-paths | --failovers | --services | --keys | --invitations | --long | --real] [--payouts] [--seconds N] [--seed N | --seeds A..B]"
+                     usage: sim [{}] [--payouts] [--seconds N] [--seed N | --seeds A..B]",
+                    Scenario::FLAGS.map(|(flag, _)| flag).join(" | ")
                 );
                 return ExitCode::from(2);
             }
@@ -175,17 +166,8 @@ impl Total {
 
 /// The command that repeats a seed.
 fn repeat_command(seed: u64, options: Options) -> String {
-    let scenario = match options.scenario {
-        Scenario::Randomized => "",
-        Scenario::Paths => "--paths ",
-        Scenario::ShortRounds => "--short-paths ",
-        Scenario::Failovers => "--failovers ",
-        Scenario::Services => "--services ",
-        Scenario::Keys => "--keys ",
-        Scenario::Invitations => "--invitations ",
-        Scenario::Long => "--long ",
-        Scenario::Real => "--real ",
-    };
+    let flag = Scenario::FLAGS.into_iter().find(|(_, scenario)| *scenario == options.scenario);
+    let scenario = flag.map(|(flag, _)| format!("{flag} ")).unwrap_or_default();
     let seconds =
         if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
     let payouts = if options.closes_payouts { "--payouts " } else { "" };
@@ -206,7 +188,8 @@ fn print_false_suspensions(total: &Total, options: Options) {
         | Scenario::Real
         | Scenario::Services
         | Scenario::Keys
-        | Scenario::Invitations => return,
+        | Scenario::Invitations
+        | Scenario::Scripted(_) => return,
     };
     let hours = hours_of(count("member rounds"), seconds);
     println!(

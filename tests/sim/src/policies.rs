@@ -1,8 +1,9 @@
 //! Native policies of the simulated cluster: strikes for misses, and ten points per round for members that are up.
 
 use kernel::checks::exchange::Transport;
-use kernel::policies::decide::Description;
 use kernel::testing::{NativePolicy, PolicyUpload};
+
+use crate::services::REASONS;
 
 /// Points for a round.
 pub const POINTS: i64 = 10;
@@ -16,8 +17,11 @@ pub(crate) fn native(component: &[u8]) -> NativePolicy {
         Some("flat") => NativePolicy::parse(&format!("flat:{POINTS},0")),
         _ => NativePolicy::parse("check"),
     };
-    let transport = policy.description.transport.and(Some(Transport::Udp));
-    policy.description = Description { name: name.into(), transport, ..policy.description };
+    policy.description.name = name.into();
+    if policy.description.transport.is_some() {
+        policy.description.transport = Some(Transport::Udp);
+        policy.description.reasons = REASONS.map(String::from).into();
+    }
     policy
 }
 

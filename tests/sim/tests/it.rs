@@ -1,6 +1,6 @@
 //! Short simulations. `long` has the runs with many seeds, and the other deliberate bugs.
 
-use sim::{Options, PlantedBug, RunResult, S, Scenario, run_seed};
+use sim::{Options, PlantedBug, RunResult, S, Scenario, Script, run_seed};
 
 /// Runs a seed, which must keep all invariants.
 fn check(options: Options) -> RunResult {
@@ -41,6 +41,53 @@ fn only_followers_with_an_invitation_join_a_closed_network() {
     let result = check(Options { scenario: Scenario::Invitations, length_us: 60 * S, ..Options::default() });
     for counter in ["joins with an invitation", "refusals without an invitation", "refusals of false invitations"] {
         assert!(result.counts.get(counter) > Some(&1), "{counter}: {:#?}", result.counts);
+    }
+}
+
+/// Runs a script, in which the counters must exceed these numbers.
+fn check_script(script: Script, minimums: &[(&str, u64)]) {
+    let counts = check(Options { scenario: Scenario::Scripted(script), ..Options::default() }).counts;
+    for (counter, minimum) in minimums.iter().chain(&[("working and listed", 150)]) {
+        assert!(counts.get(counter) > Some(minimum), "{counter}: {counts:#?}");
+    }
+}
+
+#[test]
+fn blind_supers_keep_no_broken_service_in_the_pool() {
+    check_script(Script::BlindSupers, &[("failed and not listed", 3), ("rounds with an old pool", 3)]);
+}
+
+#[test]
+fn a_member_with_two_addresses_is_listed_at_the_one_that_serves() {
+    check_script(Script::TwoFamilies, &[("checks refused", 10)]);
+}
+
+#[test]
+fn an_origin_that_stops_causes_no_strike() {
+    check_script(Script::StoppingOrigin, &[("failures excused", 3)]);
+}
+
+#[test]
+fn a_goodbye_during_an_outage_causes_no_strike() {
+    check_script(Script::Goodbyes, &[("stops of followers", 2)]);
+}
+
+#[test]
+fn full_supers_make_room_for_every_member() {
+    check_script(Script::FullSupers, &[("followers displaced", 0)]);
+}
+
+#[test]
+fn the_oracle_detects_the_faults_of_feature_level_5() {
+    for (script, fault) in [
+        (Script::BlindSupers, "failed and passed nowhere, but is listed"),
+        (Script::TwoFamilies, "works, but is not listed"),
+        (Script::StoppingOrigin, "was up, and is down in round"),
+    ] {
+        let options =
+            Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };
+        let violation = run_seed(0, options).violation.unwrap_or_default();
+        assert!(violation.contains(fault), "{script:?}: {violation}");
     }
 }
 

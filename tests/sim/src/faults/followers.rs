@@ -35,6 +35,10 @@ impl World {
         let length_us = if fault.kind == FaultKind::Unresponsive {
             self.followers[at].health = if fault.flag { Health::Paused } else { Health::Flaky };
             fault.length_us
+        } else if fault.kind == FaultKind::Stop {
+            self.followers[at].goodbye = was_healthy.then_some(Goodbye::Binding);
+            self.stop_follower(at);
+            fault.length_us
         } else if fault.kind == FaultKind::Restart && fault.flag {
             self.followers[at].goodbye = was_healthy.then_some(Goodbye::Sent);
             self.stop_follower(at);

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod followers;
+mod scripts;
 
 use std::collections::BTreeSet;
 
@@ -9,6 +10,7 @@ use kernel::base::random::Random;
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
 use kernel::{Operation, Settings, State, testing};
+pub use scripts::Script;
 
 use crate::net::NetworkQuality;
 use crate::raft::Id;
@@ -68,6 +70,10 @@ pub enum FaultKind {
     WrongCheck,
     /// A super cannot reach any service: it has no route, or its packets are dropped.
     NoRoute,
+    /// The origin stops, so the copies of its mirrors age.
+    StoppedOrigin,
+    /// A follower is asked to stop, has all the time that it needs for its goodbye, and stays off.
+    Stop,
     /// An owner replaces the key of a follower.
     NewKey,
     /// The leader forges a claim, and a thief uses a former key.
@@ -124,6 +130,8 @@ impl FaultKind {
             Self::BrokenOrigin => "broken origins",
             Self::WrongCheck => "wrong checks",
             Self::NoRoute => "supers without route",
+            Self::StoppedOrigin => "stopped origins",
+            Self::Stop => "stops of followers",
             Self::NewKey => "requests for new keys",
             Self::Theft => "thefts",
         }
@@ -140,6 +148,7 @@ impl FaultKind {
                 | Self::Maintenance
                 | Self::DamagedFile
                 | Self::BrokenService
+                | Self::Stop
                 | Self::NewKey
                 | Self::Theft
         )
@@ -164,6 +173,8 @@ pub(crate) struct Fault {
 pub(crate) struct Plan {
     pub(crate) supers: u8,
     pub(crate) followers: usize,
+    /// Most followers of one super.
+    pub(crate) max_followers: usize,
     pub(crate) interval_us: Micros,
     pub(crate) settings: Settings,
     /// Time when faults stop.
@@ -184,7 +195,7 @@ impl Plan {
         let mut supers = random.one_of(&[3, 3, 5]);
         let mut interval_us = random.one_of(&[S, S, S, 2 * S]);
         let mut followers = random.between(10, 41) as usize;
-        let mut default_length_us = 550 * S;
+        let (mut default_length_us, mut recovery_rounds) = (550 * S, 60);
         let mut gap_us = random.one_of(&[2, 5, 10, 30]) * interval_us;
         let mut kinds: Vec<FaultKind> = Vec::new();
         for kind in FaultKind::ALL {
@@ -233,6 +244,11 @@ impl Plan {
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
                 default_length_us = 100_000 * S;
             }
+            Scenario::Scripted(script) => {
+                kinds.clear();
+                (supers, followers, interval_us) = (scripts::SUPERS, scripts::FOLLOWERS, S);
+                (default_length_us, recovery_rounds) = (script.end_us(), 25);
+            }
         }
         let settings = Settings {
             interval_ms: interval_us / MS,
@@ -243,9 +259,9 @@ impl Plan {
             moves_rounds: 1,
             joins_group_round: 100,
             admission: u64::from(options.scenario == Scenario::Invitations),
-            checks_mode: if options.scenario == Scenario::Services { CheckMode::Enforce as u64 } else { 0 },
+            checks_mode: if options.scenario.has_services() { CheckMode::Enforce as u64 } else { 0 },
             observers: match options.scenario {
-                Scenario::Paths | Scenario::ShortRounds => 2,
+                Scenario::Paths | Scenario::ShortRounds | Scenario::Scripted(_) => 2,
                 Scenario::Failovers => 1,
                 Scenario::Randomized
                 | Scenario::Real
@@ -260,10 +276,15 @@ impl Plan {
         Self {
             supers,
             followers,
+            max_followers: if options.scenario == Scenario::Scripted(Script::FullSupers) {
+                followers / 2
+            } else {
+                usize::MAX
+            },
             interval_us,
             settings,
             faults_end_us: length_us.max(40 * interval_us),
-            recovery_us: 60 * interval_us,
+            recovery_us: recovery_rounds * interval_us,
             first_offset_ms: if kinds.contains(&FaultKind::Clock) && random.below(3) == 0 {
                 -clocks::wrong_ms(random)
             } else {
@@ -286,6 +307,9 @@ impl World {
             let at_us = self.random.between(10, 60) * self.interval_us;
             self.schedule(at_us.min(self.plan.faults_end_us), Event::ClocksCorrected);
         }
+        if let Scenario::Scripted(script) = self.options.scenario {
+            self.schedule_script(script);
+        }
         for kind in self.plan.kinds.clone() {
             let at_us = 12 * self.interval_us + self.random.duration_around(self.plan.gap_us * 4);
             self.next_fault(kind, at_us);
@@ -293,7 +317,7 @@ impl World {
     }
 
     fn next_fault(&mut self, kind: FaultKind, at_us: Micros) {
-        if at_us >= self.plan.faults_end_us {
+        if at_us >= self.plan.faults_end_us || !self.plan.kinds.contains(&kind) {
             return;
         }
         let fault = self.draw_fault(kind, at_us);
@@ -308,7 +332,9 @@ impl World {
             length_us = self.random.below(400 * MS);
         }
         // An outage that hits only one check looks like a fault of that service.
-        if self.has_services() && matches!(kind, FaultKind::BrokenOrigin | FaultKind::NoRoute | FaultKind::Clock) {
+        if self.options.scenario.has_services()
+            && matches!(kind, FaultKind::BrokenOrigin | FaultKind::NoRoute | FaultKind::Clock)
+        {
             length_us += self.interval_us;
         }
         let mut cuts = BTreeSet::new();
@@ -371,6 +397,7 @@ impl World {
                 self.services.broken.entry(at).or_default().push((self.now_us, flag));
             }
             FaultKind::BrokenOrigin => self.services.origin += 1,
+            FaultKind::StoppedOrigin => self.services.origin_stop = self.now_us..self.now_us + length_us,
             FaultKind::WrongCheck => {
                 self.activate_check(WRONG_CHECK);
             }
@@ -388,7 +415,11 @@ impl World {
             FaultKind::NewKey => return self.request_new_key(at),
             FaultKind::Theft => return self.steal(at, flag),
             FaultKind::Maintenance => return self.declare_maintenance(at),
-            FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
+            FaultKind::Death
+            | FaultKind::Unresponsive
+            | FaultKind::Restart
+            | FaultKind::Stop
+            | FaultKind::DamagedFile => {
                 return self.begin_process_fault(fault);
             }
             FaultKind::Path => {
@@ -434,15 +465,17 @@ impl World {
             FaultKind::WrongCheck if !self.activate_check(RIGHT_CHECK) => {
                 return self.schedule(self.now_us + 3 * self.interval_us, Event::End(Box::new(fault)));
             }
-            FaultKind::WrongCheck => {}
+            FaultKind::WrongCheck | FaultKind::StoppedOrigin => {}
             FaultKind::NoRoute => {
                 self.services.routes.entry(id).or_default().pop();
             }
             FaultKind::DamagedStore => self.request_change(MembershipChange::Remove(id)),
             FaultKind::Group | FaultKind::Swap | FaultKind::Maintenance | FaultKind::NewKey | FaultKind::Theft => {}
-            FaultKind::Death | FaultKind::Unresponsive | FaultKind::Restart | FaultKind::DamagedFile => {
-                self.end_process_fault(&fault)
-            }
+            FaultKind::Death
+            | FaultKind::Unresponsive
+            | FaultKind::Restart
+            | FaultKind::Stop
+            | FaultKind::DamagedFile => self.end_process_fault(&fault),
             FaultKind::Path => {
                 self.cut_path(at, id, (true, flag), false);
                 self.unmark_faulty(at);

@@ -39,7 +39,7 @@ use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::supers::CLUSTER;
 use crate::world::{Event, World};
-use crate::{Micros, PlantedBug, S};
+use crate::{Micros, PlantedBug, S, services};
 
 /// State of a follower's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +59,8 @@ pub(crate) enum Health {
 pub(crate) enum Goodbye {
     /// The follower was healthy when it was asked to stop.
     Sent,
-    /// The cluster has accepted that goodbye.
-    Accepted,
+    /// The cluster has accepted that goodbye, or the follower had time to repeat it. It must get no strike.
+    Binding,
 }
 
 #[derive(Debug)]
@@ -158,7 +158,8 @@ async fn run_role(
 impl World {
     /// Creates the followers. Most of them start at the beginning.
     pub(crate) fn create_followers(&mut self) {
-        let service = self.has_services().then(|| Service { port: 123, ..Service::default() });
+        let service =
+            self.options.scenario.has_services().then(|| Service { port: services::PORT, ..Service::default() });
         let config =
             Config { cluster_id: CLUSTER.into(), ..Config::in_memory(Role::Follower, "", self.folders.path()) };
         for at in 0..self.plan.followers {

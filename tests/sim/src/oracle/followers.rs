@@ -33,7 +33,7 @@ impl World {
             && member.hot.queue_state == QueueState::Leaving
             && let Some(goodbye @ Goodbye::Sent) = &mut self.followers[self.oracle.followers[&leave.node]].goodbye
         {
-            *goodbye = Goodbye::Accepted;
+            *goodbye = Goodbye::Binding;
             self.count("goodbyes accepted");
         }
         for event in &outcome.events {
@@ -50,7 +50,7 @@ impl World {
         }
         let (follower, round) = (&self.followers[at], record.round);
         let has_strike = self.oracle.state.members[&row.node].hot.strikes > row.strikes;
-        if follower.goodbye == Some(Goodbye::Accepted) && has_strike {
+        if follower.goodbye == Some(Goodbye::Binding) && has_strike {
             self.oracle.report_violation(format!("follower {at} said goodbye, and got a strike in round {round}"));
         }
         let is_stable = |restarted_us| {

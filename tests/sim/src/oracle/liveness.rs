@@ -46,11 +46,7 @@ impl World {
                     let shown = follower.view().and_then(|view| Some(view.status.as_ref()?.status.clone()));
                     let is_shown =
                         shown.is_some_and(|shown| settled.since(shown.round) <= 1 && shown.standing.is_paid());
-                    let is_pooled = self.oracle.state.pool().iter().any(|entry| *entry.node == follower.node);
-                    is_shown
-                        && is_pooled == self.has_services()
-                        && member.hot.presence == Presence::Up
-                        && member.hot.standing.is_paid()
+                    is_shown && member.hot.presence == Presence::Up && member.hot.standing.is_paid()
                 }
                 None => is_dead,
             };

@@ -10,6 +10,7 @@ mod followers;
 mod keys;
 mod liveness;
 mod payouts;
+mod pool;
 mod rounds;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 pub(crate) use claims::Ledger;
 use kernel::round::OpenRound;
 use kernel::{NodeId, RoundId, State, Term};
+pub(crate) use pool::Exchange;
 
 use crate::Micros;
 use crate::raft::{Id, Payload};
@@ -63,6 +65,7 @@ pub struct Oracle {
     former_keys: Vec<NodeId>,
     ledger: Ledger,
     payouts: payouts::Payouts,
+    pub(crate) pool: pool::PoolHistory,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,
     /// Time when a fault of a super last began or ended.

@@ -95,6 +95,7 @@ impl World {
             }
         }
         self.check_seats();
+        self.check_endpoints();
     }
 
     fn check_seats(&mut self) {
@@ -155,26 +156,6 @@ impl World {
         }
         self.oracle.check_accounts();
         self.check_pool(settle, opened_us);
-    }
-
-    /// Checks that a service that was broken during a whole round is not up, and leaves the pool if its check counts.
-    fn check_pool(&mut self, settle: &Settle, opened_us: u64) {
-        let Some(checks) = &settle.report.checks else { return };
-        let (state, trusted) = (&self.oracle.state, !settle.report.guard_result.is_suspect());
-        let is_broken = |node: &NodeId| {
-            self.services.fault_of(self.oracle.followers[node]).is_some_and(|(since_us, _)| since_us < opened_us)
-        };
-        let is_up = |node: &NodeId| state.members[node].hot.presence == Presence::Up;
-        let has_counted = trusted && checks.counts().unknown == 0;
-        let pool: Vec<NodeId> = state.pool().iter().map(|entry| *entry.node).collect();
-        let broken: Vec<&NodeId> = state.queue.iter().filter(|node| is_broken(node)).collect();
-        let wrong = broken.iter().find(|node| is_up(node) || has_counted && pool.contains(node));
-        let violation = wrong.map(|node| format!("the broken service of {} is up or in the pool", node.short()));
-        *self.counts.entry("broken and out of the pool").or_default() += broken.len() as u64 * u64::from(has_counted);
-        *self.counts.entry("failures excused").or_default() += checks.excused.count() as u64;
-        if let Some(violation) = violation {
-            self.oracle.report_violation(format!("{violation} after round {}", settle.round));
-        }
     }
 
     /// Checks that all partial reports of a settlement have the same round, term and base, and different seats.

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use kernel::checks::result::CheckResult;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::round::OpenRound;
 use kernel::{NodeId, State};
 
-use super::hello::source;
 use crate::Micros;
+use crate::oracle::Exchange;
 use crate::raft::Id;
 use crate::world::World;
 
@@ -17,8 +16,9 @@ use crate::world::World;
 #[derive(Debug)]
 pub(super) struct ActiveChecks {
     pub(super) walk: CheckWalk,
+    open: OpenRound,
     /// The open exchanges: when each ends, the member's position, and the result.
-    exchanges: Vec<(Micros, u32, CheckResult)>,
+    exchanges: Vec<(Micros, u32, Exchange)>,
 }
 
 impl ActiveChecks {
@@ -31,7 +31,7 @@ impl ActiveChecks {
     ) -> Option<Self> {
         let plan = state.check_plan(open.round)?;
         let walk = CheckWalk::new(plan, open, queue.clone(), Targets::of(state, queue), secret, now_us);
-        Some(Self { walk, exchanges: Vec::new() })
+        Some(Self { walk, open: *open, exchanges: Vec::new() })
     }
 
     pub(super) fn due_us(&self) -> Micros {
@@ -44,10 +44,13 @@ impl World {
     pub(super) fn advance_checks(&mut self, id: Id) {
         let now_us = self.now_us;
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
+        let resumed_us = process.drains_until_us;
         let mut walks = std::mem::take(&mut process.walks);
         for checks in walks.iter_mut().filter_map(|active| active.checks.as_mut()).filter(|c| c.due_us() <= now_us) {
-            for (_, position, result) in checks.exchanges.extract_if(.., |(end_us, ..)| *end_us <= now_us) {
-                checks.walk.record(position, result);
+            for (end_us, position, exchange) in checks.exchanges.extract_if(.., |(end_us, ..)| *end_us <= now_us) {
+                checks.walk.record(position, exchange.result);
+                let was_paused = end_us - Micros::from(exchange.result.duration_us) < resumed_us;
+                self.oracle.pool.record(Exchange { was_paused, ..exchange });
             }
             for check in checks.walk.tick(now_us) {
                 let process = self.supers[usize::from(id)].process_ref().expect("it runs");
@@ -55,9 +58,19 @@ impl World {
                     checks.walk.skip(check.position);
                     continue;
                 };
-                if checks.walk.begin(check.position, source(follower).into()).is_some() {
-                    let result = self.check_service(id, follower, checks.walk.plan());
-                    checks.exchanges.push((now_us + Micros::from(result.duration_us), check.position, result));
+                if let Some(target) = checks.walk.begin(check.position, self.source(follower, id).into()) {
+                    let (host, plan) = (target.endpoint.host, checks.walk.plan());
+                    let result = self.check_service(id, follower, &host, plan);
+                    let exchange = Exchange {
+                        open: checks.open,
+                        policy: plan.policy,
+                        by: id,
+                        follower,
+                        host,
+                        result,
+                        was_paused: false,
+                    };
+                    checks.exchanges.push((now_us + Micros::from(result.duration_us), check.position, exchange));
                 }
             }
         }

@@ -10,7 +10,7 @@ use super::{CLUSTER, Disk, DiskContents, ProcessState, START_MS, Super};
 use crate::raft::{Config, Id, Log, Snapshot};
 use crate::services::RIGHT_CHECK;
 use crate::world::World;
-use crate::{MS, policies};
+use crate::{MS, PlantedBug, policies};
 
 impl World {
     /// Creates the first supers, which all start with the same state.
@@ -23,13 +23,15 @@ impl World {
         let now_ms = START_MS.saturating_add_signed(self.plan.first_offset_ms);
         let cluster = ClusterId { id: CLUSTER.into(), ..testing::cluster_id() };
         let creation = testing::creation(supers[0].node, self.plan.settings.clone(), now_ms);
+        let level = if self.options.bug == PlantedBug::LevelFive { FeatureLevel::FIVE } else { FeatureLevel::NEWEST };
         let mut commands = vec![
             testing::create(CreateCluster { cluster, founder: supers[0].clone(), ..creation }),
             testing::update_supers(0, supers, now_ms),
-            testing::raise_level(FeatureLevel::NEWEST, now_ms),
+            testing::raise_level(level, now_ms),
         ];
         let seats: Vec<u8> = (0..self.plan.supers).collect();
-        for component in [&b"strikes 1"[..], b"flat 1"].into_iter().chain(self.has_services().then_some(RIGHT_CHECK)) {
+        let check = self.options.scenario.has_services().then_some(RIGHT_CHECK);
+        for component in [&b"strikes 1"[..], b"flat 1"].into_iter().chain(check) {
             commands.extend(policies::upload(component).installation(&seats, now_ms));
         }
         if self.needs_invitations() {

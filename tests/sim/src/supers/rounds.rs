@@ -319,6 +319,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Repo
         | PlantedBug::SettledTwice
         | PlantedBug::ConfirmedFailures
         | PlantedBug::LostFiles
+        | PlantedBug::LevelFive
         | PlantedBug::LyingDisk
         | PlantedBug::LocalRead
         | PlantedBug::EarlyAnswer => {}
