@@ -68,6 +68,8 @@ pub(crate) enum FollowerMessage {
 /// A message from a super to a follower.
 #[derive(Clone, Debug)]
 pub(crate) enum SuperMessage {
+    /// The system of a paused node accepts the connection.
+    Accepted,
     /// The node accepts the connection, and proves this key.
     Connected(NodeId),
     /// A message of the follower's stream.

@@ -88,17 +88,33 @@ impl Machine {
         // A damaged file can contain any address.
         let id = id_at(to).ok_or_else(|| failed(io::ErrorKind::HostUnreachable))?;
         let connection = Connection::open(&self.state, id);
+        let mut is_accepted = false;
         let handshake = async {
             let mut wait = FIRST_RETRANSMISSION;
             loop {
                 connection.send(FollowerMessage::Connect);
                 match timeout(wait, poll_fn(|cx| connection.poll_message(cx))).await {
+                    Ok(SuperMessage::Accepted) => break,
                     Ok(answer) => return answer,
                     Err(_) => wait *= 2,
                 }
             }
+            is_accepted = true;
+            loop {
+                match poll_fn(|cx| connection.poll_message(cx)).await {
+                    SuperMessage::Accepted => {}
+                    answer => return answer,
+                }
+            }
         };
-        let answer = timeout(within, handshake).await.map_err(|_| failed(io::ErrorKind::TimedOut))?;
+        let answer = timeout(within, handshake).await;
+        let answer = answer.map_err(|_| {
+            if is_accepted {
+                DialError::Stalled { address: dial::host_port(to) }
+            } else {
+                failed(io::ErrorKind::TimedOut)
+            }
+        })?;
         let SuperMessage::Connected(key) = answer else { return Err(failed(io::ErrorKind::ConnectionRefused)) };
         dial::check_key(&dialer.known, to, key)?;
         Ok((connection, key))
@@ -211,7 +227,10 @@ impl AsyncRead for Connection {
                 }
                 SuperMessage::Close => break,
                 // A repeated request to connect gets a second answer.
-                SuperMessage::Connected(_) | SuperMessage::Directory(_) | SuperMessage::ClaimAnswer { .. } => {}
+                SuperMessage::Accepted
+                | SuperMessage::Connected(_)
+                | SuperMessage::Directory(_)
+                | SuperMessage::ClaimAnswer { .. } => {}
             }
         }
         let count = self.unread.len().min(buffer.remaining());

@@ -1,10 +1,10 @@
 //! Answers the hello of a follower with the kernel's decisions, and updates the follower after each settlement.
 
 use api::directory::Directory;
-use kernel::members::reception::{Arrival, HelloAnswer, SuperLoad, hello_wait_us};
+use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad, hello_wait_us};
 use kernel::members::welcome::WelcomeContent;
 use kernel::members::{self, HelloRejection};
-use kernel::{Ip, Rejection, Reply, State};
+use kernel::{NodeId, Rejection, Reply, State};
 use wire::message::{Hello, ToFollower};
 
 use super::{PendingRequest, Process, Super};
@@ -21,11 +21,6 @@ pub(super) struct PendingHello {
     pub(super) hello: Hello,
 }
 
-/// The address from which a follower connects.
-pub(super) const fn source(follower: usize) -> Ip {
-    Ip::V4([10, (follower / 8) as u8, 0, follower as u8])
-}
-
 impl Super {
     /// The directory of a state, signed by this super.
     pub(super) fn directory(&self, state: &State, now_ms: u64) -> SuperMessage {
@@ -35,13 +30,13 @@ impl Super {
 }
 
 impl Process {
-    /// A simulated super has one core, and no limit of followers.
+    /// A simulated super has one core.
     pub(super) fn load(&self) -> SuperLoad {
         SuperLoad {
             interval_ms: self.state.meta.settings.interval_ms,
             followers: self.attached.len(),
             joins: self.pending_requests.values().filter_map(PendingRequest::hello).count(),
-            max_followers: usize::MAX,
+            max_followers: self.max_followers,
             excluded_members: self.state.excluded_members(),
             cores: 1,
         }
@@ -50,11 +45,21 @@ impl Process {
     fn welcome(&self, wall_ms: u64) -> ToFollower {
         ToFollower::Welcome(self.state.welcome(self.load().spread_ms(&self.state), wall_ms, None))
     }
+
+    /// The follower that must give its place at the super `own` to a hello.
+    fn spare_stream(&self, own: NodeId, node: &NodeId, intent: Intent) -> Option<NodeId> {
+        let seat = self.seat(own).map(|row| row.seat).filter(|seat| self.state.may_displace(node, intent, *seat))?;
+        let is_spare = |node: &NodeId| self.pinged.contains(node) && self.state.has_spare_stream(node, seat);
+        self.attached.keys().copied().rfind(is_spare)
+    }
 }
 
 impl World {
     pub(super) fn handle_hello(&mut self, id: Id, pending: PendingHello) {
-        let (hello, now_us) = (self.kernel_hello(id, &pending), self.now_us);
+        if pending.hello.intent == Intent::Leave {
+            return self.handle_goodbye(id, pending.from, pending.stream);
+        }
+        let (hello, now_us, own) = (self.kernel_hello(id, &pending), self.now_us, self.supers[usize::from(id)].node);
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let arrival = Arrival {
             same_key: None,
@@ -62,7 +67,18 @@ impl World {
             is_open: process.availability.open_since_us().is_some(),
         };
         match process.load().answer_hello(process.state.check_hello(&hello), arrival) {
-            HelloAnswer::Refuse(refusal) | HelloAnswer::Full(refusal) => self.refuse(id, &pending, refusal),
+            HelloAnswer::Refuse(refusal) => self.refuse(id, &pending, refusal),
+            HelloAnswer::Full(refusal) => {
+                let Some(spare) = process.spare_stream(own, &hello.join.node, pending.hello.intent) else {
+                    return self.refuse(id, &pending, refusal);
+                };
+                let link = process.attached[&spare];
+                process.walks.iter_mut().for_each(|active| active.walk.excuse_member(&spare));
+                self.count("followers displaced");
+                self.detach(id, spare);
+                self.close(id, link, Some(refusal));
+                self.handle_hello(id, pending);
+            }
             HelloAnswer::Wait => {
                 let wait_us = hello_wait_us(process.timeout_us(), process.open_since_ms == 0);
                 process.waiting_hellos.push_back((now_us + wait_us, pending));
@@ -105,7 +121,7 @@ impl World {
         let process = self.supers[usize::from(id)].process_ref().expect("it runs");
         let (load, state) = (process.load(), &process.state);
         members::Hello {
-            join: hello.join(self.followers[*from].node, source(*from), state.meta.stamp_ms),
+            join: hello.join(self.followers[*from].node, self.source(*from, id), state.meta.stamp_ms),
             cluster: hello.cluster.clone(),
             source_port: hello.port,
             port_taken: false,
@@ -119,6 +135,7 @@ impl World {
         let welcome = process.welcome(wall_ms);
         let before = process.attached.insert(node, (pending.from, pending.stream));
         process.excused.remove(&node);
+        process.pinged.remove(&node);
         for active in &mut process.walks {
             active.walk.attach(&node);
         }
@@ -136,7 +153,8 @@ impl World {
         if let (HelloRejection::Busy { .. }, Some(active)) = (&refusal, process.walks.back_mut()) {
             active.walk.count_refusal();
         }
-        if excused_us > 0 && process.state.queue.binary_search(&node).is_ok() {
+        let needs_excuse = excused_us > 0 && pending.hello.intent != Intent::Additional;
+        if needs_excuse && process.state.queue.binary_search(&node).is_ok() {
             process.excused.insert(node, now_us + excused_us);
             process.walks.iter_mut().for_each(|active| active.walk.excuse_member(&node));
         }

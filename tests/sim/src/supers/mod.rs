@@ -14,7 +14,7 @@ mod replica;
 mod rounds;
 mod streams;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hello::PendingHello;
@@ -97,7 +97,7 @@ struct ActiveWalk {
 #[derive(Debug)]
 enum PendingRequest {
     Join(PendingHello),
-    Leave,
+    Leave { from: usize, stream: u64 },
     Claim { from: usize, stream: u64, sequence: u64 },
 }
 
@@ -135,6 +135,9 @@ pub(crate) struct Process {
     open_since_ms: u64,
     queues: Queues,
     pub(crate) attached: BTreeMap<NodeId, (usize, u64)>,
+    max_followers: usize,
+    /// The followers that were pinged on their current stream.
+    pinged: BTreeSet<NodeId>,
     /// Hellos that wait until this super is open, with the time at which they are refused.
     waiting_hellos: VecDeque<(Micros, PendingHello)>,
     /// Members that this super has refused, and until when their absence is excused.

@@ -1,6 +1,6 @@
 //! Starts, pauses, continues and ends a super's process.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kernel::round::opening::{Availability, Queues};
@@ -8,6 +8,7 @@ use kernel::round::walk::Carry;
 use kernel::time::clock::Clock;
 use kernel::{RoundId, Term};
 
+use super::hello::PendingHello;
 use super::{DiskContents, PendingRequest, Process, ProcessState, Replica};
 use crate::Micros;
 use crate::raft::{Config, Id, Raft};
@@ -48,10 +49,13 @@ impl World {
         let process_state = std::mem::replace(&mut sup.process_state, ProcessState::Retired);
         match process_state {
             ProcessState::Up(process) | ProcessState::Paused(process, _) => {
-                let joining = process.pending_requests.values().filter_map(PendingRequest::hello);
-                let hellos = process.waiting_hellos.iter().map(|(_, hello)| hello).chain(joining);
-                let streams: Vec<(usize, u64)> =
-                    hellos.map(|hello| (hello.from, hello.stream)).chain(process.attached.values().copied()).collect();
+                let waiting = process.waiting_hellos.iter().map(|(_, hello)| (hello.from, hello.stream));
+                let pending = process.pending_requests.values().filter_map(|request| match request {
+                    PendingRequest::Join(PendingHello { from, stream, .. })
+                    | PendingRequest::Leave { from, stream } => Some((*from, *stream)),
+                    PendingRequest::Claim { .. } => None,
+                });
+                let streams: Vec<_> = waiting.chain(pending).chain(process.attached.values().copied()).collect();
                 let disk = match process.raft {
                     Replica::Model(raft) => DiskContents::Model(Box::new(raft.disk(loses_unsynced))),
                     Replica::Real(replica) => {
@@ -133,6 +137,8 @@ impl World {
             open_since_ms: 0,
             queues: Queues::default(),
             attached: BTreeMap::new(),
+            max_followers: self.plan.max_followers,
+            pinged: BTreeSet::new(),
             waiting_hellos: VecDeque::new(),
             excused: BTreeMap::new(),
             welcome_content: None,

@@ -155,6 +155,7 @@ impl World {
                 pings.extend(out.iter().map(|out| (out.node, Ping { round, term, nonce: out.nonce, next_within_ms })));
             }
         }
+        process.pinged.extend(pings.iter().map(|(node, _)| *node));
         let sent: Vec<_> =
             pings.into_iter().filter_map(|(node, ping)| process.attached.get(&node).map(|to| (*to, ping))).collect();
         while let Some(at) = find_finished_walk(walks_of(&self.supers[usize::from(id)]), now_us) {

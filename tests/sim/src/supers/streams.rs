@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use kernel::base::random::mix;
+use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::{Claim, Command, Join, Leave, NodeId, Rejection, Reply};
 use net::keys::NodeKey;
 use wire::message::{FromFollower, ToFollower};
@@ -43,6 +44,9 @@ impl World {
             ProcessState::Up(_) => {}
             ProcessState::Paused(_, until_us) => {
                 let at_us = *until_us;
+                if matches!(message, FollowerMessage::Connect) {
+                    self.send_to_follower(to, from, stream, SuperMessage::Accepted);
+                }
                 return self.schedule(at_us, Event::FollowerMessage { to, from, stream, message });
             }
             ProcessState::Down { is_machine_down: true, .. } => return,
@@ -122,15 +126,17 @@ impl World {
                     active.walk.receive_return_request(&node);
                 }
             }
-            FromFollower::Goodbye => {
-                if process.state.can_leave(&node) {
-                    self.request_proposal(id, PendingRequest::Leave, ProposalRequest::Leave(node));
-                }
-            }
+            FromFollower::Goodbye => self.handle_goodbye(id, from, stream),
             FromFollower::Hello(_) | FromFollower::Ping(_) | FromFollower::Malformed(_) => {
                 self.oracle.report_violation(format!("follower {from} sent {message:?}"));
             }
         }
+    }
+
+    /// Commits every goodbye. The program saves that where a linearizable read shows that it would change nothing.
+    pub(super) fn handle_goodbye(&mut self, id: Id, from: usize, stream: u64) {
+        let request = ProposalRequest::Leave(self.followers[from].node);
+        self.request_proposal(id, PendingRequest::Leave { from, stream }, request);
     }
 
     pub(super) fn detach(&mut self, id: Id, node: NodeId) {
@@ -217,7 +223,11 @@ impl World {
                 let answer = SuperMessage::ClaimAnswer { sequence, answer: Box::new(answer) };
                 self.send_to_follower(id, from, stream, answer);
             }
-            (Some(PendingRequest::Claim { .. } | PendingRequest::Leave) | None, _) => {}
+            (Some(PendingRequest::Leave { from, stream }), answer) => {
+                let answer = answer.map(|reply| ToFollower::Goodbye(GoodbyeAnswer::of(&reply)).into());
+                self.send_to_follower(id, from, stream, answer.unwrap_or(SuperMessage::Close));
+            }
+            (Some(PendingRequest::Claim { .. }) | None, _) => {}
         }
     }
 }
