@@ -119,7 +119,7 @@ fn only_the_right_time_server_is_paid_and_listed() {
     let wait_for_hosts = |expected: &[&str]| {
         until(&format!("the hosts {expected:?}"), || {
             let text = std::fs::read_to_string(folder.path().join("hosts")).ok()?;
-            text.lines().skip(1).eq(expected.iter().copied()).then_some(())
+            text.lines().filter(|line| !line.starts_with('#')).eq(expected.iter().copied()).then_some(())
         });
     };
     wait_for_hosts(&["127.0.0.1 time.test # right"]);

@@ -11,6 +11,8 @@ use net::files::{create_draft, move_over, replace_file};
 
 /// The pool is public, and DNS servers read their files after they have dropped their privileges.
 const NEW_FILE_MODE: u32 = 0o644;
+/// More than the list from the largest answer of a super.
+const FILE_BYTES: u64 = 64 << 20;
 /// As many symbolic links as Linux follows.
 const MAX_LINKS: usize = 40;
 
@@ -38,18 +40,21 @@ impl PoolFile {
         Err(io::Error::other("its symbolic links form a loop"))
     }
 
-    pub fn contains(&self, text: &str) -> bool {
-        input::read_bytes(&self.path, text.len() as u64).is_ok_and(|bytes| bytes == text.as_bytes())
+    /// `None` if the file is missing, or is no list.
+    pub fn read(&self) -> Option<String> {
+        String::from_utf8(input::read_bytes(&self.path, FILE_BYTES).ok()?).ok()
     }
 
     /// Replaces the file atomically. It keeps its mode, and its owner and group if this user may set them.
     pub fn replace(&self, text: &str, needs_reload: bool) -> io::Result<()> {
         let (draft, file) = create_draft(&self.hidden(""))?;
+        let was_due = self.is_reload_due();
         // The marker comes first, so that no crash can leave a new file without its reload.
         let mark = |()| if needs_reload { replace_file(&self.reload_marker(), b"") } else { Ok(()) };
         let replaced = self.fill(&file, text).and_then(mark).and_then(|()| move_over(&draft, &self.path));
-        if replaced.is_err() {
-            let _best_effort = std::fs::remove_file(&draft);
+        // If the draft is still there, the old file is too, and it needs no reload.
+        if replaced.is_err() && std::fs::remove_file(&draft).is_ok() && !was_due {
+            let _best_effort = self.confirm_reload();
         }
         replaced
     }
@@ -112,8 +117,16 @@ mod tests {
         assert_eq!((mode(), std::fs::read_to_string(&link).unwrap().as_str()), (0o640, "second"));
         assert_eq!(io::read_to_string(reader).unwrap(), "one");
         assert_eq!(folder.read_dir().unwrap().count(), 1);
-        let file = PoolFile::find(&link).unwrap();
-        assert_eq!(["second", "sec", "second\n"].map(|text| file.contains(text)), [true, false, false]);
+        assert_eq!(PoolFile::find(&link).unwrap().read().unwrap(), "second");
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_replaced_needs_no_reload() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("pool.conf");
+        let file = PoolFile::find(&path).unwrap();
+        std::fs::create_dir(&path).unwrap();
+        assert!(file.replace("one", true).is_err() && !file.is_reload_due());
     }
 
     #[test]

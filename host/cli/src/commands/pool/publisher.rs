@@ -5,36 +5,57 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::view::PoolState;
+use api::view::{OldReason, PoolState};
 use commands::external;
 use commands::failure::Failure;
-use commands::text::pluralize;
+use commands::text::{format_utc, pluralize};
 use config::CommandLine;
 use tokio::time::timeout;
 
 use super::file::PoolFile;
-use super::format::{Layout, Omission};
+use super::format::{Content, Layout, Omission, has_same_list, is_own_file, marked_as_old};
 use super::source::Reading;
-use super::{OFF, OFF_HINT};
+use super::{OFF, OFF_HINT, STALE_HINT};
 
-/// Number of members that a warning names.
+/// Number of members that a warning names. The file names all.
 const NAMED_MEMBERS: usize = 5;
 
-/// Why the old file stays.
+/// Why the list in the file is not current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     NoSuper,
     ChecksOff,
     TooFew,
     Unwritable,
+    OldPool(OldReason),
 }
 
-/// A file that is up to date.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+impl Obstacle {
+    /// For the notice in the file, which takes no text from a super.
+    const fn text(self) -> &'static str {
+        match self {
+            Self::NoSuper => "no super gives a current one",
+            Self::ChecksOff => OFF,
+            Self::TooFew => "the pool has fewer usable members than --min",
+            Self::Unwritable => "the new one cannot be written",
+            Self::OldPool(reason) => reason.text(),
+        }
+    }
+}
+
+/// An obstacle with its details.
+pub type Problem = (Obstacle, Failure);
+
+/// A file that has the list of the supers.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
     pub round: u64,
     pub members: usize,
+    pub omitted: usize,
+    /// Whether more than comments has changed.
     pub is_changed: bool,
+    /// Set if the list of the supers is old itself.
+    pub problem: Option<Problem>,
 }
 
 pub struct Publisher {
@@ -45,6 +66,8 @@ pub struct Publisher {
     pub time_limit: Duration,
     /// The members that were left out at the last update, so that each change is logged once.
     pub omitted: BTreeMap<Omission, Vec<String>>,
+    /// Likewise, the options that had no effect.
+    pub ignored: Vec<&'static str>,
 }
 
 impl Publisher {
@@ -52,30 +75,67 @@ impl Publisher {
         PoolFile::find(&self.out).map_err(|error| self.unwritable(&error))
     }
 
-    pub fn update(&mut self, reading: Reading) -> Result<Update, (Obstacle, Failure)> {
+    /// Writes the list, or else a notice into the old file.
+    pub fn update(&mut self, reading: Reading) -> Result<Update, Problem> {
+        let update = self.write_list(reading);
+        if let Err((obstacle, _)) = &update
+            && let Some(marked) = self.read().and_then(|text| marked_as_old(&text, obstacle.text()))
+        {
+            // The caller reports the obstacle, which matters more.
+            let _unmarked = self.write(&marked);
+        }
+        update
+    }
+
+    fn write_list(&mut self, reading: Reading) -> Result<Update, Problem> {
         let pool = reading.map_err(|failure| (Obstacle::NoSuper, failure))?;
         if pool.state == PoolState::Off {
             return Err((Obstacle::ChecksOff, Failure::new(OFF, OFF_HINT)));
         }
-        let content = self.layout.render(&pool);
-        self.log_omissions(content.omitted);
-        if content.members < self.min {
-            let members = pluralize(&content.members, "usable member", "usable members");
+        let problem = pool.old.as_ref().map(|old| {
+            let message = format!("the pool is old since {}: {}", format_utc(old.since_ms), old.reason.text());
+            (Obstacle::OldPool(old.reason), Failure::new(message, STALE_HINT))
+        });
+        // The list in a backup is older than the one in the file.
+        if let Some(problem @ (Obstacle::OldPool(OldReason::Restored), _)) = &problem
+            && self.read().is_some_and(|text| is_own_file(&text))
+        {
+            return Err(problem.clone());
+        }
+        let Content { text, members, omitted } = self.layout.render(&pool);
+        self.log_omissions(omitted);
+        self.log_ignored(self.layout.ignored_options(&pool));
+        if members < self.min {
+            let members = pluralize(&members, "usable member", "usable members");
             let message = format!("the pool has {members}, and --min is {}", self.min);
             let hint = "`pingward pool` lists the members, and `pingward explain NODE` shows why one is missing";
             return Err((Obstacle::TooFew, Failure::new(message, hint)));
         }
-        let is_changed = self.write(&content.text).map_err(|error| (Obstacle::Unwritable, self.unwritable(&error)))?;
-        Ok(Update { round: pool.round, members: content.members, is_changed })
+        let text = problem.as_ref().and_then(|(obstacle, _)| marked_as_old(&text, obstacle.text())).unwrap_or(text);
+        let is_changed = self.write(&text).map_err(|error| (Obstacle::Unwritable, self.unwritable(&error)))?;
+        Ok(Update { round: pool.round, members, omitted: pool.entries.len() - members, is_changed, problem })
     }
 
+    fn read(&self) -> Option<String> {
+        PoolFile::find(&self.out).ok()?.read()
+    }
+
+    /// Returns whether the list has changed. A new comment needs no reload.
     fn write(&self, text: &str) -> io::Result<bool> {
         let file = PoolFile::find(&self.out)?;
-        if file.contains(text) {
-            return Ok(false);
+        let old = file.read();
+        let is_changed = old.as_ref().is_none_or(|old| !has_same_list(old, text));
+        if old.as_deref() != Some(text) {
+            file.replace(text, is_changed && self.command.is_some())?;
         }
-        file.replace(text, self.command.is_some())?;
-        Ok(true)
+        Ok(is_changed)
+    }
+
+    fn log_ignored(&mut self, ignored: Vec<&'static str>) {
+        for option in ignored.iter().filter(|option| !self.ignored.contains(*option)) {
+            tracing::warn!("ignoring {option}: it has no effect with this format and the cluster's check");
+        }
+        self.ignored = ignored;
     }
 
     fn log_omissions(&mut self, omitted: BTreeMap<Omission, Vec<String>>) {
@@ -106,7 +166,13 @@ impl Publisher {
     }
 
     fn unwritable(&self, error: &io::Error) -> Failure {
-        let hint = "--out-file takes a file in a folder that this user may write to";
+        let hint = match error.kind() {
+            // The folder of a mounted file is read-only in many containers.
+            io::ErrorKind::ResourceBusy | io::ErrorKind::ReadOnlyFilesystem => {
+                "a file that is mounted by itself cannot be replaced: mount its folder instead, with write access"
+            }
+            _ => "--out-file takes a file in a folder that this user may write to",
+        };
         Failure::new(format!("cannot write {}: {error}", self.out.display()), hint)
     }
 }

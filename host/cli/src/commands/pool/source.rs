@@ -3,7 +3,6 @@
 //! An event only causes a read, and reads are linearizable. So a missed event or a super that is behind cannot bring
 //! back an old list.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +26,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Range of the waits after all supers have failed, or a stream has ended.
 const RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(100), Duration::from_secs(2));
 
-/// The pool, or why no super has a current one.
+/// The pool, or why no super has the one of the cluster.
 pub type Reading = Result<Arc<PoolView>, Failure>;
 
 pub struct Source {
@@ -36,19 +35,23 @@ pub struct Source {
     route: String,
     /// The last answer of the super in use, with its `ETag`.
     known: Option<(Arc<PoolView>, String)>,
+    /// Whether all supers have refused the token in the last reading, and no other one can be read.
+    needs_new_token: bool,
 }
 
 impl Source {
     pub const fn new(apis: Vec<ApiClient>, route: String) -> Self {
-        Self { apis, route, known: None }
+        Self { apis, route, known: None, needs_new_token: false }
     }
 
     /// Asks the supers in turn, beginning with the one that answered last.
     pub async fn read(&mut self) -> Reading {
         let mut reading = Err(Failure::usage("no super is named", "add --api URL"));
+        self.needs_new_token = true;
         for api in self.apis.clone() {
             let silent = || Failure::new(format!("{} does not answer", api.address()), "check that super's log");
             reading = timeout(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|_| Err(silent()));
+            self.needs_new_token &= reading.as_ref().is_err_and(|failure| api.needs_new_token(failure));
             if reading.is_ok() {
                 break;
             }
@@ -65,19 +68,22 @@ impl Source {
             return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);
         };
         let pool = Arc::new(decode::<PoolView>(&answer)?);
-        if pool.state == PoolState::Stale {
+        if pool.state == PoolState::Stale && !pool.old.as_ref().is_some_and(|old| old.reason.is_shared()) {
             return Err(Failure::new(STALE, STALE_HINT).at(api.address()));
         }
         self.known = etag.map(|etag| (pool.clone(), etag));
         Ok(pool)
     }
 
-    /// Sends every reading, also an unchanged one.
-    pub async fn follow(mut self, readings: Sender<Option<Reading>>) -> Infallible {
+    /// Sends every reading, also an unchanged one. Returns the refusal of a token that cannot be renewed.
+    pub async fn follow(mut self, readings: Sender<Option<Reading>>) -> Failure {
         let mut retry = RETRY;
         let mut stream: Option<(String, EventReader)> = None;
         loop {
-            let reading = self.read().await;
+            let reading = match self.read().await {
+                Err(failure) if self.needs_new_token => return failure,
+                reading => reading,
+            };
             let api = self.apis.first().filter(|_| reading.is_ok());
             readings.send_replace(Some(reading));
             stream = match (api, stream) {

@@ -3,7 +3,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::PoolEntryView;
+use api::view::{OldPoolView, OldReason, PoolEntryView};
 use config::CommandLine;
 
 use super::format::{FileFormat, Layout, Omission};
@@ -22,16 +22,25 @@ fn entry(number: u8, host: &str) -> PoolEntryView {
 
 fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
     let transport = Some("http".into());
-    PoolView { state, round: 9, settled_ms: None, trusted_round: Some(9), transport, entries: entries.into() }
+    PoolView {
+        state,
+        old: None,
+        round: 9,
+        settled_ms: None,
+        trusted_round: Some(9),
+        transport,
+        entries: entries.into(),
+    }
 }
 
 fn layout(format: FileFormat) -> Layout {
-    Layout { format, path: None, name: None, port: None, backend: "pool".into() }
+    Layout { format, path: None, name: None, port: None, backend: None }
 }
 
-/// The file without its heading.
+/// The file without its lines of comments.
 fn lines(layout: &Layout, entries: &[PoolEntryView]) -> String {
-    layout.render(&view(PoolState::Current, entries)).text.split_once('\n').unwrap().1.into()
+    let text = layout.render(&view(PoolState::Current, entries)).text;
+    text.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect()
 }
 
 #[test]
@@ -55,6 +64,29 @@ fn each_format_has_a_line_for_each_address() {
 }
 
 #[test]
+fn a_mirror_list_has_the_name_and_path_of_each_member() {
+    let named = |number, host| PoolEntryView { server_name: Some("a.org".into()), ..entry(number, host) };
+    let entries = [
+        PoolEntryView { path: Some("/pub/debian".into()), ..named(1, "192.0.2.1") },
+        PoolEntryView { port: 443, ..entry(2, "2001:db8::2") },
+        named(3, "a.org"),
+        named(4, "192.0.2.4"),
+    ];
+    for (transport, expected) in [
+        ("http", "http://a.org/pub/debian/ http://[2001:db8::2]:443/ http://a.org/"),
+        ("https", "https://a.org:80/pub/debian/ https://[2001:db8::2]/ https://a.org:80/"),
+        ("udp", "udp://192.0.2.1:80 udp://[2001:db8::2]:443 udp://a.org:80 udp://192.0.2.4:80"),
+    ] {
+        let pool = PoolView { transport: Some(transport.into()), ..view(PoolState::Current, &entries) };
+        let text = layout(FileFormat::Urls).render(&pool).text;
+        assert_eq!(text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join(" "), expected);
+        assert_eq!(text.contains("# m-4 is left out"), transport != "udp");
+    }
+    let debian = Layout { path: Some("/pub/debian".into()), ..layout(FileFormat::Urls) };
+    assert_eq!(lines(&debian, &entries), "http://a.org/pub/debian/\n");
+}
+
+#[test]
 fn members_that_would_get_unchecked_requests_are_left_out() {
     let debian =
         |number: u8| PoolEntryView { path: Some("/debian".into()), ..entry(number, &format!("192.0.2.{number}")) };
@@ -74,6 +106,10 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
         [(Omission::Name, "m-3"), (Omission::Port, "m-4"), (Omission::HostName, "m-5"), (Omission::Path, "m-6")];
     let mut pool = view(PoolState::Current, &entries);
     assert_eq!(chosen.render(&pool).omitted, omitted.map(|(why, name)| (why, vec![name.to_owned()])).into());
+    assert!(chosen.render(&pool).text.contains("\n# m-4 is left out: the port differs from --port\n"));
+    assert_eq!(chosen.ignored_options(&pool), [""; 0]);
+    pool.transport = Some("udp".into());
+    assert_eq!(chosen.ignored_options(&pool), ["--path", "--name"]);
     for (transport, members) in [("https", 1), ("tls", 1), ("udp", 4), ("unknown", 1)] {
         pool.transport = Some(transport.into());
         assert_eq!(chosen.render(&pool).members, members, "{transport}");
@@ -93,7 +129,14 @@ fn no_text_of_a_super_becomes_a_directive() {
     ];
     let nginx = layout(FileFormat::Nginx);
     assert_eq!(lines(&nginx, &entries), format!("server 192.0.2.1:80; # {}\n", &key(1)[..8]));
-    assert_eq!(nginx.render(&view(PoolState::Current, &entries)).omitted[&Omission::Invalid].len(), 6);
+    let omitted = nginx.render(&view(PoolState::Current, &entries)).omitted;
+    assert_eq!([Omission::Invalid, Omission::Repeated].map(|why| omitted[&why].len()), [4, 2]);
+    let entries = [
+        PoolEntryView { path: Some("/a\nhttp://b.org".into()), ..entry(1, "192.0.2.1") },
+        PoolEntryView { server_name: Some("a.org@b.org".into()), ..entry(2, "192.0.2.2") },
+        PoolEntryView { node: "\nhttp://".into(), name: None, ..entry(3, "192.0.2.3") },
+    ];
+    assert_eq!(lines(&layout(FileFormat::Urls), &entries), "");
 }
 
 /// A publisher whose command is a shell script that runs in `folder`.
@@ -105,6 +148,7 @@ fn publisher(folder: &Path, script: &str) -> Publisher {
         command: CommandLine::new(&["sh", "-c", script].map(String::from), folder),
         time_limit: Duration::from_secs(180),
         omitted: BTreeMap::new(),
+        ignored: Vec::new(),
     }
 }
 
@@ -131,6 +175,33 @@ fn the_old_file_stays_unless_enough_members_are_usable() {
 }
 
 #[tokio::test]
+async fn an_old_list_has_a_notice_that_causes_no_reload() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut publisher = publisher(dir.path(), "true");
+    let read = || std::fs::read_to_string(dir.path().join("pool.conf")).unwrap();
+    let old = |reason, members| {
+        let old = Some(OldPoolView::new(kernel::RoundId(7), 0, reason));
+        Ok(Arc::new(PoolView { state: PoolState::Stale, old, ..(*current(members).unwrap()).clone() }))
+    };
+    publisher.update(current(2)).unwrap();
+    assert_eq!(publisher.reload().await, Ok(true));
+    let list = read();
+    for (reading, why) in [
+        (Err(Failure::plain("unreachable")), "no super"),
+        (current(0), "the pool has fewer"),
+        (old(OldReason::AllFailed, 2), OldReason::AllFailed.text()),
+        (old(OldReason::Restored, 3), OldReason::Restored.text()),
+    ] {
+        assert!(publisher.update(reading).map_or(true, |update| update.problem.is_some()));
+        let text = read();
+        assert!(text.lines().nth(1).unwrap().starts_with(&format!("# This list is old: {why}")), "{text}");
+        assert!(text.lines().skip(2).eq(list.lines().skip(1)), "{text}");
+    }
+    publisher.update(current(2)).unwrap();
+    assert_eq!((read(), publisher.reload().await), (list, Ok(false)));
+}
+
+#[tokio::test]
 async fn a_reload_is_due_until_it_succeeds_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let mut failing = publisher(dir.path(), "exit 3");
@@ -151,8 +222,8 @@ async fn a_reload_is_due_until_it_succeeds_even_after_a_restart() {
 fn the_list_says_when_it_is_empty_or_old() {
     let mut pool = view(PoolState::Current, &[entry(1, "192.0.2.1")]);
     assert!(pool_text(&pool, None).ends_with("0      192.0.2.1:80  -     -\n1 member after round 9\n"));
-    pool.trusted_round = Some(7);
-    assert!(pool_text(&pool, None).contains("those of round 7"));
+    (pool.state, pool.old) = (PoolState::Stale, Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked)));
+    assert!(pool_text(&pool, None).contains("old, from round 7"));
     assert!(pool_text(&view(PoolState::Stale, &[]), Some(2)).starts_with("no member of class 2 is in the pool"));
     assert!(pool_text(&view(PoolState::Stale, &[]), None).contains("may be old"));
     assert!(pool_text(&view(PoolState::Off, &[]), None).contains("checks.mode observe"));

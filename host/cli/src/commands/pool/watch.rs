@@ -24,22 +24,27 @@ use super::format::Layout;
 use super::publisher::{Obstacle, Publisher, Update};
 use super::source::{Reading, Source};
 
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Range of the waits before a failed command runs again.
 const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// Keep the pool in a file for a load balancer or DNS server, and run a command after each change
 ///
-/// The file is replaced atomically, and only if its content changes. The old file stays while too few members are left,
-/// checks are off, or no super has a current list. A failed command is retried, also after a restart of this one.
+/// The file is replaced atomically, and only if its content changes. The old list stays while too few members are left,
+/// checks are off, or no super has a current one; the log and a comment in the file then say so. A failed command is
+/// retried, also after a restart of this one.
 ///
 /// A balancer sends the same path and name to all its servers. So the file has only the members that were checked with
-/// those of --path and --name. This command needs a token only if the supers set `rest.public = false`.
+/// those of --path and --name, and names the others in comments. The format urls needs neither option.
+///
+/// This command needs a token only if the supers set `rest.public = false`.
 /// With several --api, the next super is used when one fails.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward pool watch --out-file /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
   pingward pool watch --out-file /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
-  pingward pool watch --out-file /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123")]
+  pingward pool watch --out-file /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123
+  pingward pool watch --out-file /var/www/mirrors.txt --format urls")]
 pub struct Watch {
     /// The file to replace; for a symbolic link, its target is replaced
     #[arg(long = "out-file", alias = "out", value_name = "FILE")]
@@ -52,12 +57,12 @@ pub struct Watch {
     /// List only members of this class
     #[arg(long, value_name = "N")]
     class: Option<u32>,
-    /// Update the file once; the exit code is 1 if the old file stays or the command fails
+    /// Update the file once; the exit code is 1 if its list is old or the command fails
     #[arg(long)]
     once: bool,
-    /// Kill the command after this time
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration_ms)]
-    timeout: u64,
+    /// Kill the command after this time [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
+    timeout: Option<u64>,
     #[command(flatten)]
     connection: ConnectionOptions,
     #[command(flatten)]
@@ -77,12 +82,16 @@ impl Watch {
             layout: self.layout,
             min: self.min,
             command: CommandLine::new(&self.command, Path::new("")),
-            time_limit: Duration::from_millis(self.timeout),
+            time_limit: self.timeout.map_or(COMMAND_TIMEOUT, Duration::from_millis),
             omitted: BTreeMap::new(),
+            ignored: Vec::new(),
         };
         // A wrong path is an error now, and not only when the pool has members.
         publisher.file()?;
         let _flush_guard = self.logs.start("info")?;
+        if self.timeout.is_some() && publisher.command.is_none() {
+            tracing::warn!("ignoring --timeout, because there is no command");
+        }
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
         let watcher = Watcher::new(publisher, self.connection.output.output);
@@ -98,8 +107,8 @@ impl Watch {
 struct Watcher {
     publisher: Publisher,
     format: Format,
-    /// The obstacle that was logged last, until it ends.
-    obstacle: Option<Obstacle>,
+    /// The obstacle that was logged last, with the API's error code, until it ends.
+    obstacle: Option<(Obstacle, Option<String>)>,
     /// When the failed command runs again.
     retry_at: Option<Instant>,
     retry: RetryDelay,
@@ -113,23 +122,25 @@ impl Watcher {
     async fn run(mut self, mut source: Source, once: bool) -> Result<(), Failure> {
         if once {
             let update = self.publisher.update(source.read().await);
-            if let Ok(update) = update {
+            if let Ok(update) = &update {
                 self.print(update);
             }
             // An earlier run may have left a reload, which is due even if the file stays.
             self.publisher.reload().await?;
             let stays = |failure: Failure| Failure {
-                message: format!("the file is unchanged: {}", failure.message),
+                message: format!("the file keeps its old list: {}", failure.message),
                 ..failure
             };
-            return update.map(drop).map_err(|(_, failure)| stays(failure));
+            let problem = update.map_err(|(_, failure)| stays(failure))?.problem;
+            return problem.map_or(Ok(()), |(_, failure)| Err(failure));
         }
         // The two run side by side, so that a super that hangs delays no retry of the command.
         let (sender, receiver) = channel(None);
-        tokio::select! {
-            never = source.follow(sender) => match never {},
+        let refusal = tokio::select! {
+            refusal = source.follow(sender) => refusal,
             never = self.publish(receiver) => match never {},
-        }
+        };
+        self.publisher.update(Err(refusal)).map(drop).map_err(|(_, failure)| failure)
     }
 
     async fn publish(&mut self, mut readings: Receiver<Option<Reading>>) -> Infallible {
@@ -141,7 +152,7 @@ impl Watcher {
                     let reading = readings.borrow_and_update().clone();
                     let update = reading.and_then(|reading| self.update(reading));
                     let news = update.filter(|update| std::mem::take(&mut is_first) || update.is_changed);
-                    news.inspect(|update| self.print(*update)).is_some() || self.retry_at.is_none()
+                    news.inspect(|update| self.print(update)).is_some() || self.retry_at.is_none()
                 }
                 () = sleep_until(self.retry_at.unwrap_or_else(Instant::now)), if self.retry_at.is_some() => true,
             };
@@ -153,13 +164,15 @@ impl Watcher {
 
     fn update(&mut self, reading: Reading) -> Option<Update> {
         let update = self.publisher.update(reading);
-        let before = std::mem::replace(&mut self.obstacle, update.as_ref().err().map(|(obstacle, _)| *obstacle));
-        match &update {
+        let problem = update.as_ref().map_or_else(Some, |update| update.problem.as_ref());
+        let obstacle = problem.map(|(obstacle, failure)| (*obstacle, failure.code.clone()));
+        let before = std::mem::replace(&mut self.obstacle, obstacle);
+        match problem {
             _ if before == self.obstacle => {}
-            Ok(update) => tracing::info!(members = update.members, "the file follows the pool again"),
-            Err((_, failure)) => {
+            None => tracing::info!("the file follows the pool again"),
+            Some((_, failure)) => {
                 let (hint, at) = (failure.hint.as_deref(), failure.location.as_deref());
-                tracing::warn!(reason = failure.message, at, hint, "keeping the old file");
+                tracing::warn!(reason = failure.message, at, hint, "the list in the file is old");
             }
         }
         update.ok()
@@ -184,16 +197,18 @@ impl Watcher {
         }
     }
 
-    fn print(&self, Update { round, members, is_changed }: Update) {
+    fn print(&self, &Update { round, members, omitted, is_changed, ref problem }: &Update) {
         let file = self.publisher.out.display().to_string();
         let line = match self.format {
             Format::Json => {
-                json!({ "round": round, "file": file, "members": members, "changed": is_changed }).to_string()
+                json!({ "round": round, "file": file, "members": members, "left_out": omitted, "changed": is_changed, "old": problem.is_some() }).to_string()
             }
             Format::Table => {
                 let members = pluralize(&members, "member", "members");
-                let action = if is_changed { format!("wrote {file}") } else { format!("{file} is up to date") };
-                format!("round {round}: {action}, with {members}")
+                let state = if problem.is_some() { "keeps its old list" } else { "is up to date" };
+                let action = if is_changed { format!("wrote {file}") } else { format!("{file} {state}") };
+                let omitted = if omitted > 0 { format!("; {omitted} left out") } else { String::new() };
+                format!("round {round}: {action}, with {members}{omitted}")
             }
         };
         // The file must follow the pool even if the output is closed or its disk is full.
