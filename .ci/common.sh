@@ -18,10 +18,12 @@ skip() {
 }
 
 # Makes a server's program available. Installing Debian's package of that name would start the server, so this function
-# only unpacks the package into the build folder.
+# only unpacks the package into the build folder. Further arguments are packages that the program needs.
 unpack() (
     command -v "$1" >/dev/null && return
-    mkdir -p "$unpacked" && cd "$unpacked" &&
-        { apt-get download "$1" || { apt-get update && apt-get download "$1"; }; } &&
-        dpkg -x "$1"_*.deb . && rm "$1"_*.deb
+    mkdir -p "$unpacked" && cd "$unpacked" || return
+    apt-get download "$@" || { apt-get update && apt-get download "$@"; } || return
+    for package; do
+        dpkg -x "$package"_*.deb . && rm "$package"_*.deb || return
+    done
 )

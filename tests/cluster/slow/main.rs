@@ -16,6 +16,7 @@ mod bombs;
 mod event_source;
 
 mod address_filter;
+mod balancers;
 mod claims;
 mod console;
 mod consortium;

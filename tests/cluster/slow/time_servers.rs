@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use cluster::kit::{
-    Process, Site, find_member, find_program, free_port, repository, run, until, until_event, wait_for_rounds,
+    Process, Site, find_member, find_program, free_port, repository, run, start_group, until, until_event,
+    wait_for_rounds,
 };
 use cluster::supers::FAKETIME;
 use serde_json::Value;
@@ -36,19 +37,7 @@ fn start_supers(parent: &Path) -> ([Site; 3], Vec<Process>) {
          [policy.ban]\ncomponent = {:?}\nconfig = {{ observers = 3, listed = 3 }}\n",
         repository().join("plugins/prebuilt/cookbook/ntp-pool.wasm").to_str().unwrap()
     );
-    let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, &config));
-    let group = format!("{:?}\nauto_join = true\nheartbeat_ms = 200", sites.each_ref().map(|site| &site.grpc));
-    for site in &sites {
-        site.edit_config(&format!("[{:?}]", site.grpc), &group);
-    }
-    // No super answers before all have started.
-    let running = sites.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
-    until("three voters", || {
-        let group = run(&sites[0].folder, &["cluster", "members", "--output", "json"]).stdout;
-        let group: Value = serde_json::from_slice(&group).ok()?;
-        (group["members"].as_array()?.iter().filter(|member| member["state"] == "voter").count() == 3).then_some(())
-    });
-    (sites, running)
+    start_group(parent, &config)
 }
 
 /// Waits for a round in which all three supers report this outcome for a member, with `reason` in their texts.

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::slice::from_ref;
 
-use super::{Process, free_address, free_port, program, run, run_ok, try_get, wait_until_paid};
+use serde_json::Value;
+
+use super::{Process, free_address, free_port, program, run, run_ok, try_get, until, wait_until_paid};
 
 /// A node in its own folder, with `node.toml`, key and data.
 #[derive(Clone, Debug)]
@@ -117,6 +119,23 @@ pub fn start_super(parent: &Path, more: &str) -> (Site, Process) {
     let site = Site::of_super(parent, "super-1", 500, more);
     let process = site.start();
     (site, process)
+}
+
+/// Starts three supers with rounds of a second, and waits until all vote. `more` continues the section `[round]`.
+pub fn start_group(parent: &Path, more: &str) -> ([Site; 3], Vec<Process>) {
+    let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, more));
+    let group = format!("{:?}\nauto_join = true\nheartbeat_ms = 200", sites.each_ref().map(|site| &site.grpc));
+    for site in &sites {
+        site.edit_config(&format!("[{:?}]", site.grpc), &group);
+    }
+    // No super answers before all have started.
+    let running = sites.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
+    until("three voters", || {
+        let group = run(&sites[0].folder, &["cluster", "members", "--output", "json"]).stdout;
+        let group: Value = serde_json::from_slice(&group).ok()?;
+        (group["members"].as_array()?.iter().filter(|member| member["state"] == "voter").count() == 3).then_some(())
+    });
+    (sites, running)
 }
 
 /// Starts the followers `f-1`, `f-2` and so on, and waits until the super has paid each.
