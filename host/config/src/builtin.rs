@@ -1,6 +1,7 @@
 //! The default policies and the shipped checks, which are part of the binary as component bytes. They are admitted, staged
 //! and activated like any other policy; the node has no special knowledge of their decisions.
 
+use kernel::Digest;
 use kernel::policies::decide::Slot;
 
 /// A policy that is part of the binary.
@@ -64,6 +65,17 @@ pub const ALL: [Builtin; 6] = [
         config: "{}",
     },
 ];
+
+/// The names and digests of the components that earlier releases had in place of those in [`ALL`].
+const REPLACED: [(&str, &str); 2] = [
+    ("check-http", "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4"),
+    ("check-ntp", "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86"),
+];
+
+/// The components that `builtin:NAME` meant in earlier releases.
+pub fn earlier_versions(name: &str) -> Vec<Digest> {
+    REPLACED.iter().filter(|(replaced, _)| *replaced == name).filter_map(|(_, digest)| digest.parse().ok()).collect()
+}
 
 /// Finds a builtin policy by its name.
 pub fn find(name: &str) -> Option<&'static Builtin> {

@@ -191,7 +191,10 @@ impl PolicyManager {
         let file = digest_of(&bytes, &source.config);
         let row = self.inner.group.read(|state| state.slot(slot).row.clone());
         let is_current = |policy| row.active == policy || row.scheduled.is_some_and(|next| next.policy == policy);
-        if row.file_policy == Some(file) {
+        // A new version of a builtin is no edit of the file. It replaces the old version, but not an operator's choice.
+        let is_overridden_builtin =
+            !is_current(row.file_policy) && row.file_policy.is_some_and(|policy| is_earlier_version(policy, source));
+        if row.file_policy == Some(file) || is_overridden_builtin {
             return Ok(if is_current(Some(file)) {
                 ProposalResult::Unchanged { policy: file }
             } else {
@@ -309,4 +312,11 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
             tracing::error!(slot, component, why, "policy rejected; keeping the active policy");
         }
     }
+}
+
+/// Whether an earlier release read this source as that policy.
+fn is_earlier_version(policy: Digest, source: &PolicySource) -> bool {
+    let Component::Builtin(name) = &source.component else { return false };
+    let config = Digest::of(source.config.as_bytes());
+    builtin::earlier_versions(name).into_iter().any(|component| Digest::of_policy(component, config) == policy)
 }
