@@ -4,7 +4,7 @@ use pingward_sdk::Config;
 use pingward_sdk::check::{Limit, REQUEST_BYTES, Request, excerpt};
 use pingward_sdk::config::Value;
 
-use crate::{File, Http, Source};
+use crate::{File, Http, Source, chain};
 
 /// Each file has three reasons, and a check may have 1,000.
 const MAX_FILES: usize = 300;
@@ -22,6 +22,7 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     let number = source(config)?;
     let max_age = max_age(config)?;
     let files = files(config)?;
+    let chain_id = config.integer("chain_id", 0, 1..=(1 << 53) - 1)? as i64;
 
     let body_keys = [("max_age", max_age.is_some()), ("number", number.is_some()), ("contains", contains.is_some())];
     let request_keys = [("path", path.is_some()), ("method", method.is_some()), ("body", body.is_some())];
@@ -32,6 +33,18 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
              mirrors with `files`, list only files of the latest release"
         ));
     }
+
+    let own_keys = [("files", !files.is_empty()), ("method", method.is_some()), ("body", body.is_some())];
+    let (body, number) = match first_set(body_keys).or(first_set(own_keys)) {
+        _ if chain_id == 0 => (body, number),
+        None => (Some(chain::BATCH.into()), Some(Source::Chain(chain_id))),
+        Some(key) => {
+            return Err(format!(
+                "`chain_id` and `{key}` exclude each other, because `chain_id` sets the request, and makes the height \
+                 the value: remove one"
+            ));
+        }
+    };
 
     let method = method.unwrap_or_else(|| if body.is_some() { "POST" } else { "GET" }.into());
     if !["GET", "HEAD", "POST"].contains(&method.as_str()) {

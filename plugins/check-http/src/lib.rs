@@ -11,13 +11,16 @@
 //! | `contains` | none | text that the first 64 KiB of the page must contain |
 //! | `number` | none | where the page has a number, which becomes the value: `body`, or a JSON pointer |
 //! | `max_age` | none | the number, by default the body, is a time of at most this age; the age becomes the value |
+//! | `chain_id` | none | asks a JSON-RPC node for its chain, which must be this one; its height becomes the value |
 //! | `files` | none | instead of a page: table of paths with the SHA-256 of their first 64 KiB |
 //!
 //! `files` excludes the keys of a page. A check is one exchange, so with both, only some checks would read the time. A
 //! stale mirror would pass all others, and each pass would end its series of strikes.
 
+mod chain;
 mod config;
 mod number;
+mod time;
 
 use pingward_sdk::check::{Check, Limit, REPLY_BYTES, Reply, Request, Seed, Transport, Verdict, excerpt};
 use pingward_sdk::{About, Config, Policy, Reasons, reasons};
@@ -28,6 +31,8 @@ use sha2::{Digest, Sha256};
 const MAX_AHEAD: Limit = Limit { us: 300_000_000 };
 /// How much of a body the host reads if it must be a single number.
 const NUMBER_BYTES: u32 = 256;
+/// How much of a body is searched for a time.
+const TIME_BYTES: u32 = 4_096;
 
 /// The check with its config.
 #[derive(Clone, Debug)]
@@ -48,6 +53,8 @@ pub struct Http {
 enum Source {
     Body,
     Pointer(String),
+    /// The height of a node that must follow the chain with this ID.
+    Chain(i64),
 }
 
 #[derive(Clone, Debug)]
@@ -70,6 +77,7 @@ reasons! {
         Number: "reported {number}",
         Age: rule.max_age.map_or("{seconds} behind".into(), |limit| format!("{{seconds}} behind, limit {limit}")),
         Ahead: format!("the time is {{seconds}} in the future, limit {MAX_AHEAD}"),
+        OtherChain: rule.other_chain_text(),
     }
 }
 
@@ -105,7 +113,7 @@ impl File {
 
 impl Reasons for FileReason {
     fn place(self) -> u16 {
-        Why::Ahead.place() + 1 + self.file * 3 + self.kind as u16
+        Why::OtherChain.place() + 1 + self.file * 3 + self.kind as u16
     }
 }
 
@@ -115,10 +123,25 @@ impl Http {
     }
 
     fn no_number_text(&self) -> String {
-        let what = if self.max_age.is_some() { "a Unix time or an RFC 3339 time" } else { "a number" };
+        let what = if self.max_age.is_some() { "a time" } else { "a number" };
         match &self.number {
             Some(Source::Pointer(pointer)) => format!("the body is not JSON with {what} at {}", excerpt(pointer)),
-            Some(Source::Body) | None => format!("the body is not {what}"),
+            Some(Source::Chain(_)) => "the body lacks the results of eth_blockNumber and eth_chainId; allow both, \
+                                       and batches of requests"
+                .into(),
+            Some(Source::Body) if self.max_age.is_some() => {
+                "the body has no time: it must begin with a Unix time or a date in UTC or with an offset, or be a \
+                 repomd.xml or a Release file"
+                    .into()
+            }
+            Some(Source::Body) | None => "the body is not a number".into(),
+        }
+    }
+
+    fn other_chain_text(&self) -> String {
+        match self.number {
+            Some(Source::Chain(id)) => format!("follows another chain: its chain ID is {{number}}, and must be {id}"),
+            Some(Source::Body | Source::Pointer(_)) | None => "follows another chain".into(),
         }
     }
 
@@ -126,7 +149,8 @@ impl Http {
     fn reply_bytes(&self) -> u32 {
         match self.number {
             _ if !self.contains.is_empty() || !self.files.is_empty() => REPLY_BYTES,
-            Some(Source::Pointer(_)) => REPLY_BYTES,
+            Some(Source::Pointer(_) | Source::Chain(_)) => REPLY_BYTES,
+            Some(Source::Body) if self.max_age.is_some() => TIME_BYTES,
             Some(Source::Body) => NUMBER_BYTES,
             None => 0,
         }
@@ -141,17 +165,28 @@ impl Http {
         if !reply.contains(&self.contains) {
             return wrong_body(reply, Verdict::failed(if reply.truncated { Why::NoTextAtStart } else { Why::NoText }));
         }
-        let text = match &self.number {
-            None => return status,
-            Some(Source::Body) => reply.text().filter(|_| !reply.truncated),
-            Some(Source::Pointer(pointer)) => reply.json(pointer),
+        let judge_text = |text| match self.max_age {
+            None => Some(Verdict::passed(Why::Number).value(number::integer(number::unquote(text))?)),
+            Some(limit) => Some(judge_age(time::find(number::unquote(text))?, reply, limit)),
         };
-        let verdict = text.map(number::unquote).and_then(|text| match self.max_age {
-            None => Some(Verdict::passed(Why::Number).value(number::integer(text)?)),
-            Some(limit) => Some(judge_age(number::unix_seconds(text)?, reply, limit)),
-        });
+        let verdict = match &self.number {
+            None => return status,
+            Some(Source::Body) if self.max_age.is_some() => judge_text(leading_text(reply)),
+            Some(Source::Body) => reply.text().filter(|_| !reply.truncated).and_then(judge_text),
+            Some(Source::Pointer(pointer)) => reply.json(pointer).and_then(judge_text),
+            Some(Source::Chain(id)) => chain::judge(reply, *id),
+        };
         verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(Why::NoNumber)))
     }
+}
+
+/// The text with which a body begins, without a word that the end of reading may have cut.
+fn leading_text(reply: &Reply) -> &str {
+    let read = reply.body.get(..TIME_BYTES as usize).unwrap_or(&reply.body);
+    let text = read.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let is_cut = reply.truncated || read.len() < reply.body.len();
+    let text = text.trim_end_matches(|letter: char| is_cut && letter.is_ascii_alphanumeric());
+    text.trim_start_matches('\u{feff}').trim_ascii()
 }
 
 fn judge_age(time: i64, reply: &Reply, limit: Limit) -> Verdict {

@@ -76,20 +76,35 @@ fn a_time_is_read_in_every_usual_form() {
         "2025-12-31t23:00:00.123456789z",
         "2026-01-01 00:30:00+01:30\n",
         "2025-12-31T18:00:00-0500",
+        "2025-12-31 23:00:00 UTC",
+        "2025-12-31-23-00\n",
+        "20251231230000",
+        "1767222000 Wed Dec 31 23:00:00 2025 UTC\n",
+        "Wed Dec 31 23:00:00 UTC 2025\nCreator: dak\nArchive serial: 2025123104\n",
+        "Wed 31 Dec 2025 11:00:00 PM UTC",
+        "Thu Jan  1 12:00:00 AM +0100 2026",
+        "Thu, 01 Jan 2026 00:00:00 +0100 (CET)",
+        "-----BEGIN PGP SIGNED MESSAGE-----\n\nOrigin: Debian\nDate: Wed, 31 Dec 2025 23:00:00 UTC\n",
+        "<?xml version=\"1.0\"?>\n<repomd>\n  <revision>1767222000</revision>\n  <data type=\"primary\">",
+        "<repomd><revision>9.3</revision><data><timestamp>1767222000</timestamp>",
     ] {
         assert_eq!(trial.judge(&ok(body)), (Passed, AGE, 3_600), "{body}");
     }
-    let no_time = (Failed, "the body is not a Unix time or an RFC 3339 time", 0);
+    assert_eq!(trial.judge(&truncated(ok(b"1767222000\nand more\xc3"))), (Passed, AGE, 3_600));
+    let text = trial.check.no_number_text();
+    let no_time = (Failed, text.as_str(), 0);
     for body in [
         "",
         "<html>1767222000",
-        "1767222000 1",
+        "404 Not Found",
         "1767222000.",
         "1.767222e9",
         "-1",
         "0x-1",
         "99999999999999999999",
-        "2025-12-31T23:00:00",
+        "2025-12-31 23:00:00 CET",
+        "Wed Dec 31 23:00:00 CST 2025",
+        "Wed Dec 32 23:00:00 UTC 2025",
         "2025-02-29T00:00:00Z",
         "2025-13-01T00:00:00Z",
         "2025-00-01T00:00:00Z",
@@ -111,9 +126,9 @@ fn dates_follow_the_calendar() {
         ("2024-03-01T00:00:00Z", 1_709_251_200),
         ("2100-03-01T00:00:00Z", 4_107_542_400),
     ] {
-        assert_eq!(number::unix_seconds(date), Some(seconds), "{date}");
+        assert_eq!(time::find(date), Some(seconds), "{date}");
     }
-    assert_eq!(number::unix_seconds("2100-02-29T00:00:00Z"), None);
+    assert_eq!(time::find("2100-02-29T00:00:00Z"), None);
 }
 
 #[test]
@@ -139,6 +154,21 @@ fn json_rpc_gives_the_height() {
     }
     for body in [r#"{"error":{"result":1}}"#, r#"{"result":null}"#, r#"{"result":"0x8000000000000000"}"#, "4779"] {
         assert_eq!(trial.judge(&ok(body)), (Failed, "the body is not JSON with a number at /result", 0), "{body}");
+    }
+}
+
+#[test]
+fn a_node_must_follow_the_chain_and_its_height_is_the_value() {
+    let trial = trial(r#"{"chain_id":10}"#);
+    assert_eq!(trial.request(), Request::post("/", chain::BATCH).header("content-type", "application/json"));
+    let (height, chain) = (r#"{"id": 1, "result": "0x12ab"}"#, r#"{"id":2,"result":"0xa"}"#);
+    for body in [format!("[{height},{chain}]"), format!("[{chain},{height}]")] {
+        assert_eq!(trial.judge(&ok(body)), (Passed, "reported {number}", 4_779));
+    }
+    let other = "follows another chain: its chain ID is {number}, and must be 10";
+    assert_eq!(trial.judge(&ok(format!(r#"[{height},{{"id":2,"result":"0x5"}}]"#))), (Failed, other, 5));
+    for body in [height.into(), format!("[{height}]"), format!(r#"[{{"id":1,"error":{{}}}},{chain}]"#)] {
+        assert_eq!(trial.judge(&ok(body)), (Failed, trial.check.no_number_text().as_str(), 0));
     }
 }
 
@@ -203,6 +233,8 @@ fn a_bad_config_is_refused_with_its_key() {
         (r#"{"files":{"/a":"abc"}}"#, "`files` needs 64 hex digits for /a"),
         (r#"{"files":{"a":""}}"#, "a path in `files` is \"a\""),
         (&large, "the path, `headers` and `body` make a request of 4097 bytes; the limit is 4096"),
+        (r#"{"chain_id":0}"#, "`chain_id` is 0"),
+        (r#"{"chain_id":1,"max_age":60}"#, "`chain_id` and `max_age` exclude each other"),
         (&stale, "`files` and `max_age` exclude each other"),
     ] {
         let error = Trial::<Http>::new(config).unwrap_err();
@@ -215,6 +247,7 @@ fn body() -> impl Strategy<Value = Vec<u8>> {
     let texts = prop_oneof![
         "[\" ]?-?(0x)?[0-9a-f]{0,21}[.\"]?[0-9]{0,2}",
         "[0-9é]{4}-[01][0-9]-[0-3][0-9]T[0-2][0-9]:[0-6]0:[0-6]0(\\.[0-9]{0,3})?(Z|é|[+-][0-9:é]{0,5})",
+        "(Jan |Feb, |Thu |[0-9]{1,4} |[0-9]{2}:[0-9]{2} |PM |UTC |é|<revision>){0,9}",
         r#"(\{"a":|\[|\]|\}|,|"|\\|1|é|"b":| ){0,12}"#,
     ];
     prop_oneof![1 => any::<Vec<u8>>(), 3 => texts.prop_map(String::into_bytes)]

@@ -75,6 +75,7 @@ static ALL: [Docs; 6] = [
             key("number", "null", "where the page has a number: `body`, or a JSON pointer"),
             key("max_age", "null", "the number is a time of at most this age, such as `6h`"),
             key("files", "null", "instead of a page: table of paths with the SHA-256 of their first 64 KiB"),
+            key("chain_id", "null", "the chain that a JSON-RPC node must follow; its height becomes the value"),
         ],
     },
     Docs {
