@@ -83,6 +83,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-ntp",
             "check-dns",
             "rpc-lag",
+            "rpc-ban",
             "network-share",
         ],
     ),

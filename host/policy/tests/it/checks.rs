@@ -7,13 +7,14 @@ use proptest::prelude::*;
 
 use crate::guests::{engine, limits};
 use crate::random_replies::compare_with_native;
-use crate::random_rounds::{admitted, check_reward_policy, rounds};
+use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
 const HTTP: &[u8] = include_bytes!("../../../../plugins/prebuilt/check-http.wasm");
 const TCP: &[u8] = include_bytes!("../../../../plugins/prebuilt/check-tcp.wasm");
 const NTP: &[u8] = include_bytes!("../../../../plugins/prebuilt/check-ntp.wasm");
 const DNS: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/check-dns.wasm");
 const RPC_LAG: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/rpc-lag.wasm");
+const RPC_BAN: &[u8] = include_bytes!("../../../../plugins/prebuilt/cookbook/rpc-ban.wasm");
 
 const FILES: &str = r#"{"files":{"/a":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
     "/b":"2689367b205c16ce32ed4200942b8b8b1e262dfc70d9bc9fbc77c49699a4f1df"}}"#;
@@ -25,6 +26,7 @@ fn check_http_matches_its_native_build() {
         r#"{"contains":"ok","headers":{"accept":"text/plain"},"path":"/health","statuses":[200,404],"tls":true}"#,
         r#"{"max_age":"6h"}"#,
         r#"{"body":"{}","number":"/result"}"#,
+        r#"{"chain_id":1}"#,
         FILES,
     ] {
         compare_with_native::<check_http::Http>(HTTP, config);
@@ -53,10 +55,11 @@ fn check_dns_matches_its_native_build() {
 }
 
 #[test]
-fn rpc_lag_matches_its_native_build() {
-    let policy = admitted(Slot::Reward, RPC_LAG, "{}");
+fn rpc_lag_and_rpc_ban_match_their_native_builds() {
+    let (reward, ban) = (admitted(Slot::Reward, RPC_LAG, "{}"), admitted(Slot::Ban, RPC_BAN, "{}"));
     proptest!(ProptestConfig::with_cases(6), |(rounds in rounds())| {
-        check_reward_policy::<rpc_lag::RpcLag>(&policy, "{}", &rounds)?;
+        check_reward_policy::<rpc_lag::RpcLag>(&reward, "{}", &rounds)?;
+        check_ban_policy::<rpc_ban::RpcBan>(&ban, "{}", &rounds)?;
     });
 }
 

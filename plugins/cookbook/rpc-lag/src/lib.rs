@@ -6,8 +6,8 @@
 //! Config: `points` (100; 1 to 1,000,000), `grace` (2; 0 to 1,000,000), `max_lag` (`grace` + 9; `grace` to 10,000,000),
 //! `max_ahead` (3 × `grace`, at least 1; 0 to 10,000,000).
 //!
-//! - The median is that of all members that passed with a height above 0. A liar moves it by one place at most, however
-//!   large its number is.
+//! - The median is that of all members that passed with a height above 0, and are not suspended. A liar moves it by one
+//!   place at most, however large its number is.
 //! - The policy has no memory, so unknown presences and suspect rounds need no special handling.
 
 use pingward_sdk::check::{Outcome, Results};
@@ -95,7 +95,8 @@ impl RewardPolicy for RpcLag {
     fn settle(&self, _round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
         let checks = members.checks()?;
         let mut heights = Vec::with_capacity(members.len());
-        heights.extend(members.rows().filter_map(|row| height(&checks, &row).ok()));
+        heights
+            .extend(members.rows().filter(|row| row.standing.is_paid()).filter_map(|row| height(&checks, &row).ok()));
         // Without heights, nobody is compared with the median.
         let median = fixed::median(&heights).unwrap_or(0);
         Ok(Settlement::each(members, |row| self.pay_one(&row, height(&checks, &row), median)))
@@ -146,6 +147,14 @@ mod tests {
         use Why::{Down, InSync, NoHeight, NotPaid, Unchecked};
         let failed = Why::Failed;
         assert_eq!(cluster.reasons, [InSync, failed, failed, failed, Unchecked, NoHeight, Down, Why::Unknown, NotPaid]);
+    }
+
+    #[test]
+    fn suspended_members_do_not_move_the_median() {
+        let mut cluster = Cluster::new(3);
+        cluster.set_checks(&[(Passed, 7), (Passed, 7), (Passed, 1_000)]);
+        cluster.members.standing[..2].fill(Standing::Suspended.code());
+        assert_eq!(cluster.settle::<RpcLag>("{}", "+++").unwrap(), [0, 0, 100]);
     }
 
     #[test]
