@@ -1,7 +1,7 @@
 //! Opens a TCP connection to a host. Nodes, webhooks and commands all connect through [`connect`].
 //!
-//! A name may have addresses that drop packets, most often those of IPv6. So the next address starts after 250 ms,
-//! while the earlier ones continue.
+//! A name may have addresses that drop packets, most often those of IPv6. So [`dial`] starts the next address after
+//! 250 ms, while the earlier ones continue.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
-use wire::stagger::first_success;
+use wire::stagger::dial;
 
 /// The usual time for one address to answer: long enough to resend a lost first packet.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,23 +69,14 @@ pub fn connect(
     })
 }
 
-/// The addresses of a host, in the order in which they are tried.
+/// The addresses of a host, in the order that the system prefers.
 ///
 /// # Errors
 /// The name is unknown, or the name service does not answer.
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let resolved = timeout(LOOKUP_TIMEOUT, lookup_host((host, port))).await;
     let resolved = resolved.map_err(|_| timed_out("the name service gave no answer", LOOKUP_TIMEOUT))??;
-    Ok(alternate_families(resolved.collect()))
-}
-
-/// Lets IPv6 and IPv4 alternate, because all addresses of a family tend to fail together. The system's first choice
-/// stays first.
-fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
-    let prefers_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
-    let (preferred, others): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|to| to.is_ipv4() == prefers_ipv4);
-    let pairs = (0..MAX_ADDRESSES).flat_map(|at| [preferred.get(at), others.get(at)]);
-    pairs.flatten().copied().take(MAX_ADDRESSES).collect()
+    Ok(resolved.collect())
 }
 
 async fn connect_to_first(
@@ -103,7 +94,7 @@ async fn connect_to_first(
             if is_taken && from.port != 0 { ConnectError::LocalPort(error) } else { ConnectError::Unreachable(error) }
         })
     };
-    let stream = first_success(addresses.iter().copied().map(attempt).collect()).await.map_err(|errors| {
+    let stream = dial(addresses, MAX_ADDRESSES, within, attempt).await.map_err(|errors| {
         // An address without a route fails first, and its error says least.
         let most_useful = errors.into_iter().max_by_key(|error| matches!(error, ConnectError::LocalPort(_)));
         most_useful.unwrap_or_else(|| ConnectError::Resolve(io::ErrorKind::NotFound.into()))
@@ -141,6 +132,7 @@ fn timed_out(what: &str, limit: Duration) -> io::Error {
 mod tests {
     use tokio::net::TcpListener;
     use tokio::time::{Instant, sleep};
+    use wire::stagger::first_success;
 
     use super::*;
 
@@ -187,12 +179,26 @@ mod tests {
         assert_eq!(race(&[]).await, (Err(Vec::new()), 0));
     }
 
-    #[test]
-    fn the_families_alternate_and_the_number_of_addresses_is_limited() {
+    #[tokio::test]
+    async fn the_families_alternate_and_the_number_of_addresses_is_limited() {
         let v6 = |port| SocketAddr::from((Ipv6Addr::LOCALHOST, port));
         let v4 = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        assert_eq!(alternate_families(vec![v6(1), v6(2), v6(3), v4(4)]), [v6(1), v4(4), v6(2), v6(3)]);
-        let many = alternate_families((1..100).map(v4).chain([v6(1)]).collect());
-        assert_eq!((many.len(), many[1]), (MAX_ADDRESSES, v6(1)));
+        let tried = dial(&[v6(1), v6(2), v6(3), v6(4), v4(5)], 4, HOUR, |to| async move { Err::<(), _>(to) }).await;
+        assert_eq!(tried, Err(vec![v6(1), v4(5), v6(2), v6(3)]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_short_time_limit_starts_the_next_address_earlier() {
+        let addresses = [1, 2].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+        for (within_ms, next_ms) in [(5_000, 250), (200, 50)] {
+            let began = Instant::now();
+            let attempt = |to: SocketAddr| async move {
+                if to.port() == 1 {
+                    sleep(HOUR).await;
+                }
+                Ok::<_, ()>(began.elapsed().as_millis())
+            };
+            assert_eq!(dial(&addresses, 2, Duration::from_millis(within_ms), attempt).await, Ok(next_ms));
+        }
     }
 }

@@ -21,6 +21,8 @@ use crate::stream::Connection;
 
 /// Most bytes of a response's status line and headers, and of its trailers.
 pub(crate) const HEAD_BYTES: usize = 16 << 10;
+/// Most headers of a response.
+pub(crate) const MAX_HEADERS: usize = 256;
 
 const AGENT: &str = concat!("pingward/", env!("CARGO_PKG_VERSION"));
 
@@ -32,7 +34,12 @@ pub(crate) async fn exchange(
 ) -> Result<Reply, HostReason> {
     let message = build_message(transport, endpoint, request).map_err(|_| HostReason::Fault)?;
     let mut builder = Builder::new();
-    builder.max_header_size(HEAD_BYTES).max_buf_size(2 * HEAD_BYTES);
+    builder.max_header_size(HEAD_BYTES).max_buf_size(2 * HEAD_BYTES).max_headers(MAX_HEADERS);
+    // Browsers and curl accept these flaws. They endanger only proxies, and connections that carry a further request.
+    builder
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true);
     let (mut sender, driver) = builder.handshake(TokioIo::new(connection)).await.map_err(|error| reason(&error))?;
     let stopwatch = Stopwatch::start();
     let response = sender.send_request(message);
@@ -134,6 +141,7 @@ fn reason(error: &hyper::Error) -> HostReason {
         (Some(cause), _) => stream_reason(cause, HostReason::NotHttp),
         (None, Some(cause)) => reason(cause),
         (None, None) if error.is_incomplete_message() || error.is_canceled() || error.is_closed() => HostReason::Closed,
+        (None, None) if error.is_parse_too_large() => HostReason::HeadersTooLong,
         (None, None) => HostReason::NotHttp,
     }
 }

@@ -27,6 +27,7 @@ use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host};
 use rustls::ClientConfig;
 use tokio::time::{Instant, timeout_at};
+use wire::stagger;
 
 use crate::resolver::Resolver;
 use crate::tls::Authorities;
@@ -41,6 +42,8 @@ pub struct Exchange {
     pub reply: Result<Reply, Verdict>,
     /// Time from connecting to the end of the reply or the error, µs; 0 if nothing was dialled.
     pub duration_us: u32,
+    /// The address that answered, or else the one to which the verdict applies; `None` if nothing was dialled.
+    pub address: Option<SocketAddr>,
 }
 
 /// Carries exchanges. Clones share the certificate authorities and the limit on lookups of names.
@@ -71,34 +74,37 @@ impl Prober {
         Box::pin(async move {
             let began = Instant::now();
             let deadline = began + timeout;
-            let plan = match self.plan(transport, endpoint, filter, request, deadline).await {
-                Ok(plan) => plan,
-                Err(verdict) => return Exchange { reply: Err(verdict), duration_us: 0 },
+            let (addresses, tls) = match self.prepare(transport, endpoint, filter, deadline).await {
+                Ok(prepared) => prepared,
+                Err(verdict) => return Exchange { reply: Err(verdict), duration_us: 0, address: None },
             };
             let dialled = Instant::now();
-            let reply = timeout_at(deadline, plan.run()).await.unwrap_or_else(|_| {
-                Err(match endpoint.host {
-                    _ if dialled - began <= timeout / 4 => {
-                        HostReason::Timeout.with(timeout.as_micros().try_into().unwrap_or(i64::MAX))
-                    }
-                    // This machine used up much of the time, so the service had no fair chance.
-                    Host::Name(_) => HostReason::Unresolved.into(),
-                    Host::Ip(_) => HostReason::Busy.into(),
-                })
-            });
+            let too_late = match endpoint.host {
+                _ if dialled - began <= timeout / 4 => {
+                    HostReason::Timeout.with(timeout.as_micros().try_into().unwrap_or(i64::MAX))
+                }
+                // This machine used up much of the time, so the service had no fair chance.
+                Host::Name(_) => HostReason::Unresolved.into(),
+                Host::Ip(_) => HostReason::Busy.into(),
+            };
+            let plan = Plan { transport, endpoint, request, addresses, tls, deadline, too_late };
+            let (reply, address) = match plan.run().await {
+                Ok((reply, address)) => (Ok(Reply { seed, ..reply }), Some(address)),
+                Err((verdict, address)) => (Err(verdict), address),
+            };
             let duration_us = u32::try_from(dialled.elapsed().as_micros()).unwrap_or(u32::MAX).max(1);
-            Exchange { reply: reply.map(|reply| Reply { seed, ..reply }), duration_us }
+            Exchange { reply, duration_us, address }
         })
     }
 
-    async fn plan<'a>(
+    /// The addresses that may be dialled, and the settings of TLS if the transport uses it.
+    async fn prepare(
         &self,
         transport: Transport,
-        endpoint: &'a Endpoint,
+        endpoint: &Endpoint,
         filter: Option<&Filter>,
-        request: &'a Request,
         deadline: Instant,
-    ) -> Result<Plan<'a>, Verdict> {
+    ) -> Result<(Vec<SocketAddr>, Option<Arc<ClientConfig>>), Verdict> {
         let ips = match &endpoint.host {
             Host::Ip(ip) => vec![IpAddr::from(*ip)],
             Host::Name(name) => {
@@ -112,26 +118,31 @@ impl Prober {
             }
             Transport::Http | Transport::Tcp | Transport::Udp => None,
         };
-        Ok(Plan { transport, endpoint, request, addresses, tls })
+        Ok((addresses, tls))
     }
 }
+
+/// A verdict of the host, with the address that was tried.
+type Failure = (Verdict, Option<SocketAddr>);
 
 /// The addresses that may be dialled: at least one.
 fn permitted(ips: &[IpAddr], port: u16, filter: Option<&Filter>) -> Result<Vec<SocketAddr>, Verdict> {
-    let (mut addresses, mut refusal) = (Vec::new(), None);
+    let (mut addresses, mut refusals) = (Vec::new(), Vec::new());
     for address in ips.iter().map(|ip| SocketAddr::new(*ip, port)) {
         match filter.map_or(Ok(address), |filter| filter.permit(address)) {
             Ok(address) => addresses.push(address),
-            Err(verdict) => refusal = prefer_failure(refusal, verdict),
+            Err(verdict) => refusals.push((verdict, None)),
         }
     }
-    addresses.truncate(MAX_ADDRESSES);
-    if addresses.is_empty() { Err(refusal.unwrap_or(HostReason::Unresolved.into())) } else { Ok(addresses) }
+    if addresses.is_empty() { Err(deciding(refusals).0) } else { Ok(addresses) }
 }
 
 /// Of the errors at several addresses the first failure applies, so an unusable address cannot excuse a broken service.
-fn prefer_failure(earlier: Option<Verdict>, later: Verdict) -> Option<Verdict> {
-    earlier.filter(|earlier| earlier.outcome == CheckOutcome::Failed).or(Some(later))
+/// But an address for which this machine lacked the resources or the time might have worked.
+fn deciding(errors: Vec<Failure>) -> Failure {
+    let untried = [HostReason::Busy, HostReason::Unresolved].map(HostReason::code);
+    let rank = |(verdict, _): &Failure| (!untried.contains(&verdict.reason), verdict.outcome != CheckOutcome::Failed);
+    errors.into_iter().min_by_key(rank).unwrap_or((HostReason::Unresolved.into(), None))
 }
 
 /// An exchange that is ready to be dialled.
@@ -141,31 +152,41 @@ struct Plan<'a> {
     request: &'a Request,
     addresses: Vec<SocketAddr>,
     tls: Option<Arc<ClientConfig>>,
+    deadline: Instant,
+    /// The verdict if the deadline passes.
+    too_late: Verdict,
 }
 
 impl Plan<'_> {
-    /// Like other clients, tries the next address of a name if nothing listens at the previous one.
-    async fn run(&self) -> Result<Reply, Verdict> {
-        let not_reached = [HostReason::Refused, HostReason::Unreachable, HostReason::NoRoute].map(HostReason::code);
-        let mut error = None;
-        for address in &self.addresses {
-            match self.run_at(*address).await {
-                Err(verdict) if not_reached.contains(&verdict.reason) => error = prefer_failure(error, verdict),
-                result => return result,
-            }
+    /// Like other clients, uses the first address that accepts a connection or answers a datagram.
+    async fn run(&self) -> Result<(Reply, SocketAddr), Failure> {
+        if self.transport == Transport::Udp {
+            return self.dial(|address| udp::exchange(address, self.request, self.deadline)).await;
         }
-        Err(error.unwrap_or(HostReason::Unresolved.into()))
+        let max_bytes = stream::max_bytes(self.request) + if self.tls.is_some() { tls::OVERHEAD_BYTES } else { 0 };
+        let (tcp, address) = self.dial(|address| stream::connect(address, max_bytes)).await?;
+        self.until_deadline(address, self.exchange_on(tcp, address)).await
     }
 
-    async fn run_at(&self, address: SocketAddr) -> Result<Reply, Verdict> {
-        if self.transport == Transport::Udp {
-            return udp::exchange(address, self.request).await;
-        }
-        let mut max_bytes = stream::max_bytes(self.request);
-        if self.tls.is_some() {
-            max_bytes += tls::OVERHEAD_BYTES;
-        }
-        let tcp = stream::connect(address, max_bytes).await?;
+    async fn dial<T, F: Future<Output = Result<T, Verdict>>>(
+        &self,
+        attempt: impl Fn(SocketAddr) -> F,
+    ) -> Result<(T, SocketAddr), Failure> {
+        let within = self.deadline.saturating_duration_since(Instant::now());
+        let attempt = |address| self.until_deadline(address, attempt(address));
+        stagger::dial(&self.addresses, MAX_ADDRESSES, within, attempt).await.map_err(deciding)
+    }
+
+    async fn until_deadline<T>(
+        &self,
+        address: SocketAddr,
+        step: impl Future<Output = Result<T, Verdict>>,
+    ) -> Result<(T, SocketAddr), Failure> {
+        let result = timeout_at(self.deadline, step).await.unwrap_or(Err(self.too_late));
+        result.map(|value| (value, address)).map_err(|verdict| (verdict, Some(address)))
+    }
+
+    async fn exchange_on(&self, tcp: stream::LimitedStream, address: SocketAddr) -> Result<Reply, Verdict> {
         let connection: Box<dyn stream::Connection> = match &self.tls {
             Some(config) => Box::new(tls::connect(Arc::clone(config), self.endpoint, address.ip(), tcp).await?),
             None => Box::new(tcp),

@@ -15,9 +15,10 @@ use tokio::sync::watch;
 /// Most lookups at a time.
 pub(crate) const MAX_LOOKUPS: usize = 128;
 
-type LookUp = dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync;
-/// Changes once, if the lookup succeeds.
-type Answer = watch::Receiver<Vec<IpAddr>>;
+pub(crate) type Found = Result<Vec<IpAddr>, HostReason>;
+type LookUp = dyn Fn(&str) -> Found + Send + Sync;
+/// Changes once, when the lookup ends.
+type Answer = watch::Receiver<Found>;
 
 #[derive(Clone)]
 pub(crate) struct Resolver {
@@ -27,8 +28,19 @@ pub(crate) struct Resolver {
 
 impl Default for Resolver {
     fn default() -> Self {
-        Self::new(|name| Ok((name, 0).to_socket_addrs()?.map(|address| address.ip()).collect()))
+        Self::new(|name| match (name, 0).to_socket_addrs() {
+            Ok(addresses) => Ok(addresses.map(|address| address.ip()).collect()),
+            Err(error) if is_no_such_name(&error) => Err(HostReason::NoSuchName),
+            Err(_) => Err(HostReason::Unresolved),
+        })
     }
+}
+
+/// Whether the name service answered that the name does not exist. The standard library drops the code of such errors.
+/// So this compares the error with that for a name that is too long to exist, for which the system asks no server.
+fn is_no_such_name(error: &io::Error) -> bool {
+    let impossible = ("x".repeat(300), 0).to_socket_addrs();
+    error.raw_os_error().is_none() && impossible.is_err_and(|known| known.to_string() == error.to_string())
 }
 
 impl fmt::Debug for Resolver {
@@ -38,15 +50,15 @@ impl fmt::Debug for Resolver {
 }
 
 impl Resolver {
-    pub(crate) fn new(look_up: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Self {
         Self { look_up: Arc::new(look_up), running: Arc::default() }
     }
 
     /// The addresses of a name, in the order that the system prefers.
-    pub(crate) async fn resolve(&self, name: &str) -> Result<Vec<IpAddr>, HostReason> {
+    pub(crate) async fn resolve(&self, name: &str) -> Found {
         let mut answer = self.start(name)?;
         answer.changed().await.map_err(|_| HostReason::Unresolved)?;
-        Ok(answer.borrow().clone())
+        answer.borrow().clone()
     }
 
     fn start(&self, name: &str) -> Result<Answer, HostReason> {
@@ -57,15 +69,13 @@ impl Resolver {
         if running.len() >= MAX_LOOKUPS {
             return Err(HostReason::Busy);
         }
-        let (sender, answer) = watch::channel(Vec::new());
+        let (sender, answer) = watch::channel(Ok(Vec::new()));
         let (resolver, own_name) = (self.clone(), name.to_owned());
         // On a thread of the runtime, a slow lookup would delay the end of the process.
         let spawned = thread::Builder::new().name("resolver".into()).spawn(move || {
             let found = (resolver.look_up)(&own_name);
             resolver.lock().remove(&own_name);
-            if let Ok(ips) = found {
-                sender.send_replace(ips);
-            }
+            let _initial = sender.send_replace(found);
         });
         spawned.map_err(|_| HostReason::Busy)?;
         running.insert(name.to_owned(), answer.clone());

@@ -46,6 +46,7 @@ async fn assert_timeout(prober: &Prober, transport: Transport, endpoint: &Endpoi
     let exchange = prober.exchange(transport, endpoint, None, SEED, request, IMPATIENT).await;
     assert_eq!(exchange.reply, Err(HostReason::Timeout.with(2_000_000)), "{transport:?}");
     assert!(exchange.duration_us > 0);
+    assert_eq!(exchange.address.unwrap().to_string(), endpoint.address());
 }
 
 /// Serves every connection with `handle`, until the test ends.

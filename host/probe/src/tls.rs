@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{env, fmt, fs};
+use std::{env, fmt, fs, io};
 
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::HostReason;
@@ -11,7 +11,7 @@ use kernel::checks::service::Endpoint;
 use rustls::client::Resumption;
 use rustls::crypto::ring;
 use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
+use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::{CertificateResult, ErrorKind};
 use tokio::sync::Mutex;
 use tokio_rustls::TlsConnector;
@@ -122,26 +122,52 @@ pub(crate) async fn connect(
         Some(name) => ServerName::try_from(name.to_owned()).map_err(|_| HostReason::CertificateName)?,
         None => ip.into(),
     };
-    TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
-        let reason = stream_reason(&error, HostReason::Tls);
-        if reason == HostReason::Closed { HostReason::Tls } else { reason }
-    })
+    TlsConnector::from(config).connect(name, stream).await.map_err(|error| handshake_reason(&error))
+}
+
+fn handshake_reason(error: &io::Error) -> HostReason {
+    use AlertDescription as Alert;
+    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(
+            Error::PeerIncompatible(_)
+            | Error::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion | Alert::InsufficientSecurity),
+        ) => HostReason::TlsUnsupported,
+        Some(Error::AlertReceived(Alert::UnrecognisedName)) => HostReason::CertificateName,
+        Some(Error::AlertReceived(Alert::NoApplicationProtocol)) => HostReason::NotHttp,
+        _ => Some(stream_reason(error, HostReason::Tls))
+            .filter(|reason| *reason != HostReason::Closed)
+            .unwrap_or(HostReason::Tls),
+    }
 }
 
 pub(crate) fn reason(error: &Error) -> HostReason {
+    if let Error::InvalidCertificate(problem) = error {
+        return certificate_reason(problem);
+    }
+    let is_own = matches!(error, Error::FailedToGetCurrentTime | Error::FailedToGetRandomBytes);
+    if is_own { HostReason::Busy } else { HostReason::Tls }
+}
+
+fn certificate_reason(problem: &CertificateError) -> HostReason {
     use CertificateError as Problem;
-    let Error::InvalidCertificate(problem) = error else {
-        let is_own = matches!(error, Error::FailedToGetCurrentTime | Error::FailedToGetRandomBytes);
-        return if is_own { HostReason::Busy } else { HostReason::Tls };
-    };
-    if matches!(
-        problem,
-        Problem::Expired | Problem::ExpiredContext { .. } | Problem::NotValidYet | Problem::NotValidYetContext { .. }
-    ) {
-        HostReason::CertificateExpired
-    } else if matches!(problem, Problem::NotValidForName | Problem::NotValidForNameContext { .. }) {
-        HostReason::CertificateName
-    } else {
-        HostReason::CertificateUntrusted
+    match problem {
+        Problem::Expired
+        | Problem::ExpiredContext { .. }
+        | Problem::NotValidYet
+        | Problem::NotValidYetContext { .. } => HostReason::CertificateExpired,
+        Problem::NotValidForNameContext { presented, .. } if presented.is_empty() => HostReason::CertificateNoNames,
+        Problem::NotValidForName | Problem::NotValidForNameContext { .. } => HostReason::CertificateName,
+        Problem::UnknownIssuer => HostReason::CertificateUntrusted,
+        Problem::BadSignature => HostReason::CertificateSignature,
+        Problem::UnsupportedSignatureAlgorithmContext { .. }
+        | Problem::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => HostReason::CertificateAlgorithm,
+        Problem::InvalidPurpose | Problem::InvalidPurposeContext { .. } => HostReason::CertificatePurpose,
+        Problem::Other(other) => match other.0.downcast_ref() {
+            Some(webpki::Error::CaUsedAsEndEntity) => HostReason::CertificatePurpose,
+            // Version 1 of X.509 has no extensions, and so no names.
+            Some(webpki::Error::UnsupportedCertVersion) => HostReason::CertificateNoNames,
+            _ => HostReason::CertificateInvalid,
+        },
+        _ => HostReason::CertificateInvalid,
     }
 }

@@ -1,10 +1,11 @@
-//! One datagram in each direction.
+//! One datagram in each direction, and a second try in case one of them is lost.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use kernel::checks::exchange::{Reply, Request};
 use kernel::checks::result::{HostReason, Verdict};
+use tokio::time::{Instant, sleep};
 
 use crate::Stopwatch;
 use crate::errors::{dial_verdict, local_reason};
@@ -17,7 +18,21 @@ pub(crate) fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-pub(crate) async fn exchange(address: SocketAddr, request: &Request) -> Result<Reply, Verdict> {
+/// Sends the request again when half of the time has passed; more tries would run into the rate limits of time servers.
+/// Each try has its own port, so a reply belongs to one of them and gets its times.
+pub(crate) async fn exchange(address: SocketAddr, request: &Request, deadline: Instant) -> Result<Reply, Verdict> {
+    let again = async {
+        sleep(deadline.saturating_duration_since(Instant::now()) / 2).await;
+        ask_once(address, request).await
+    };
+    tokio::select! {
+        biased;
+        reply = ask_once(address, request) => reply,
+        reply = again => reply,
+    }
+}
+
+async fn ask_once(address: SocketAddr, request: &Request) -> Result<Reply, Verdict> {
     let socket = connect(address).map_err(|error| local_reason(&error))?;
     let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::UdpSocket::from_std(socket));
     let socket = socket.map_err(|_| HostReason::Busy)?;

@@ -26,6 +26,8 @@ use self::report::Report;
 use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 
+const DEFAULT_TIMEOUT: &str = "2500ms";
+
 /// Try a check on a service from this machine, without a node
 ///
 /// The exit code is 0 only if the service passes.
@@ -50,8 +52,8 @@ pub struct Options {
     /// The name for the header Host and for TLS, like `service.name`; the default is the URL's host
     #[arg(long)]
     name: Option<String>,
-    /// The time limit, like `checks.timeout_ms`
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration_ms)]
+    /// The time limit, like `checks.timeout_ms`; the default is that of a cluster with default settings
+    #[arg(long, value_name = "DURATION", default_value = DEFAULT_TIMEOUT, value_parser = duration_ms)]
     timeout: u64,
     /// Repeat the request of an earlier run, which printed this seed; the default is a random one
     #[arg(long, value_name = "HEX", value_parser = seed)]
@@ -156,6 +158,11 @@ mod tests {
         ] {
             assert_eq!(with_tls(config.into(), Path::new(component), transport), expected);
         }
+    }
+
+    #[test]
+    fn the_default_time_limit_is_that_of_a_default_cluster() {
+        assert_eq!(duration_ms(DEFAULT_TIMEOUT).ok(), Some(Settings::default().check_timeout_ms()));
     }
 
     #[test]

@@ -176,8 +176,16 @@ host_reasons! {
     2008 Tls Failed "tls" "the TLS handshake failed";
     2009 CertificateExpired Failed "certificate_expired" "the certificate has expired, or is not valid yet";
     2010 CertificateName Failed "certificate_name" "the certificate is for another name; set `service.name`";
-    2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority";
-    2012 NotHttp Failed "not_http" "the reply is not valid HTTP, or its headers are too long";
+    2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority, or its chain is incomplete";
+    2012 NotHttp Failed "not_http" "the reply is not valid HTTP/1.1";
+    2013 HeadersTooLong Failed "headers_too_long" "the reply has more than 256 headers or 16 KiB of them; send fewer or shorter ones";
+    2014 NoSuchName Failed "no_such_name" "the name does not exist in the DNS; restore its record";
+    2015 TlsUnsupported Failed "tls_unsupported" "the server accepts none of the offered TLS settings; enable TLS 1.3, or 1.2 with ECDHE and AES-GCM, with a curve and a key other than P-521";
+    2016 CertificateAlgorithm Failed "certificate_algorithm" "the certificate or its chain is signed with an unsupported algorithm, such as SHA-1, P-521, or ECDSA with SHA-512; use RSA, P-256 or P-384 with SHA-256";
+    2017 CertificatePurpose Failed "certificate_purpose" "the certificate is not for a server; issue one with CA:FALSE and the usage serverAuth";
+    2018 CertificateNoNames Failed "certificate_no_names" "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
+    2019 CertificateInvalid Failed "certificate_invalid" "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
+    2020 CertificateSignature Failed "certificate_signature" "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
     2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and not in the super's `checks.allow_networks`";
     2102 NoRoute Unknown "no_route" "the super has no route to the address";
     2103 Unresolved Unknown "unresolved" "the super cannot resolve the approved name";

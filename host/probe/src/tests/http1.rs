@@ -1,6 +1,7 @@
 use tokio::sync::mpsc;
 
 use super::*;
+use crate::http1::{HEAD_BYTES, MAX_HEADERS};
 
 const CHUNKED: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
 
@@ -106,6 +107,22 @@ async fn a_redirect_is_not_followed_and_a_body_is_not_decompressed() {
 }
 
 #[tokio::test]
+async fn flawed_headers_that_other_clients_accept_are_repaired_or_skipped() {
+    for (lines, first) in [
+        ("a: b;\r\n    c\r\n", "b; c"),
+        ("a: b;\n\tc\r\n", "b; c"),
+        ("a : b\r\n", "b"),
+        ("no name: x\r\nno colon\r\na: b\r\n", "b"),
+        ("set-cookie: x\u{1}y\r\na: b\r\n", "b"),
+        (&"a: b\r\n".repeat(MAX_HEADERS), "b"),
+    ] {
+        let endpoint = answering(format!("HTTP/1.1 200 OK\r\n{lines}\r\nok")).await;
+        let reply = ask(Transport::Http, &endpoint, &get(9)).await.unwrap();
+        assert_eq!((reply.headers[0].1.as_str(), reply.body), (first, b"ok".into()), "{lines:.80}");
+    }
+}
+
+#[tokio::test]
 async fn a_broken_response_is_the_members_failure() {
     for (response, reason) in [
         (String::new(), HostReason::Closed),
@@ -115,8 +132,9 @@ async fn a_broken_response_is_the_members_failure() {
         (format!("{CHUNKED}five\r\nhello\r\n"), HostReason::NotHttp),
         ("hello\r\n\r\n".into(), HostReason::NotHttp),
         ("HTTP/1.1 200 OK\r\ncontent-length: five\r\n\r\n".into(), HostReason::NotHttp),
-        (format!("HTTP/1.1 200 OK\r\na: {}\r\n\r\n", "b".repeat(crate::http1::HEAD_BYTES)), HostReason::NotHttp),
-        (format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(101)), HostReason::NotHttp),
+        (format!("HTTP/1.1 200 OK\r\na: {}\r\n\r\n", "b".repeat(HEAD_BYTES)), HostReason::HeadersTooLong),
+        (format!("HTTP/1.1 200 OK\r\na: {}\r\n\r\n", "b".repeat(9 * HEAD_BYTES)), HostReason::HeadersTooLong),
+        (format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(MAX_HEADERS + 1)), HostReason::HeadersTooLong),
     ] {
         let reply = ask(Transport::Http, &answering(response.clone()).await, &get(100)).await;
         assert_eq!(reply, Err(reason.into()), "{response:.80}");
@@ -142,13 +160,15 @@ async fn a_response_without_end_is_stopped_before_the_deadline() {
         ("", "HTTP/1.1 100 Continue\r\n\r\n"),
         ("", "\r\n"),
         ("HTTP/1.1 200 OK\r\n", "a: b\r\n"),
+        ("HTTP/1.1 200 OK\r\n", "no header\r\n"),
         (chunked("0\r\n"), "a: b\r\n"),
         (chunked("1;"), "a"),
         (chunked("1"), " "),
         (CHUNKED, "0"),
     ] {
         let reply = ask(Transport::Http, &endless(first, rest, Duration::ZERO).await, &get(100)).await;
-        assert_eq!(reply, Err(HostReason::NotHttp.into()), "{first}{rest}");
+        let reasons = [HostReason::NotHttp.into(), HostReason::HeadersTooLong.into()];
+        assert!(reasons.contains(&reply.unwrap_err()), "{first}{rest}");
     }
 }
 
@@ -188,7 +208,8 @@ async fn no_reply_is_unknown_or_above_the_limit() {
                 replies += 1;
             }
             Err(verdict) => {
-                assert!([HostReason::Closed.into(), HostReason::NotHttp.into()].contains(&verdict), "seed {seed}");
+                let reasons = [HostReason::Closed, HostReason::NotHttp, HostReason::HeadersTooLong];
+                assert!(reasons.map(Verdict::from).contains(&verdict), "seed {seed}");
                 failures += 1;
             }
         }

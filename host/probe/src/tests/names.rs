@@ -8,9 +8,9 @@ use futures_util::FutureExt as _;
 use kernel::checks::filter::Network;
 
 use super::*;
-use crate::resolver::MAX_LOOKUPS;
+use crate::resolver::{Found, MAX_LOOKUPS};
 
-fn resolving(look_up: impl Fn(&str) -> std::io::Result<Vec<IpAddr>> + Send + Sync + 'static) -> Prober {
+fn resolving(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Prober {
     Prober { resolver: Resolver::new(look_up), ..Prober::new() }
 }
 
@@ -37,7 +37,7 @@ async fn a_refused_address_or_port_gets_no_packet() {
             for host in ["127.0.0.1", "a.example"] {
                 let endpoint = endpoint(&format!("{host}:{port}"));
                 let exchange = prober.exchange(transport, &endpoint, Some(&filter), SEED, &get(1), PATIENT).await;
-                assert_eq!(exchange, Exchange { reply: Err(verdict), duration_us: 0 });
+                assert_eq!(exchange, Exchange { reply: Err(verdict), duration_us: 0, address: None });
             }
         }
     }
@@ -54,10 +54,10 @@ async fn a_name_is_resolved_once_for_each_exchange_and_tested_each_time() {
         0 => Ok(vec![loopback(2), loopback(1)]),
         1 => Ok(vec![loopback(2)]),
         2 => Ok(Vec::new()),
-        _ => Err(ErrorKind::NotFound.into()),
+        _ => Err(HostReason::NoSuchName),
     });
     let (endpoint, filter) = (endpoint(&format!("a.example:{port}")), allowing(loopback(1)));
-    let errors = [HostReason::AddressNotAllowed, HostReason::Unresolved, HostReason::Unresolved];
+    let errors = [HostReason::AddressNotAllowed, HostReason::Unresolved, HostReason::NoSuchName];
     for expected in [Ok(204)].into_iter().chain(errors.map(|reason| Err(reason.into()))) {
         let exchange = prober.exchange(Transport::Http, &endpoint, Some(&filter), SEED, &get(0), PATIENT).await;
         assert_eq!(exchange.reply.map(|reply| reply.status), expected);
@@ -78,7 +78,7 @@ async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
     for _ in 0..3 {
         let (endpoint, timeout) = (endpoint("n0.example:80"), Duration::from_millis(5));
         let exchange = prober.exchange(Transport::Http, &endpoint, None, SEED, &get(0), timeout).await;
-        assert_eq!(exchange, Exchange { reply: Err(HostReason::Unresolved.into()), duration_us: 0 });
+        assert_eq!(exchange, Exchange { reply: Err(HostReason::Unresolved.into()), duration_us: 0, address: None });
     }
     let mut waiting: Vec<_> = names.iter().map(|name| prober.resolver.resolve(name).boxed()).collect();
     assert!(waiting.iter_mut().all(|lookup| lookup.now_or_never().is_none()));

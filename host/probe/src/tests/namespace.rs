@@ -17,7 +17,7 @@ fn is_inside(setup: &str) -> bool {
     let name = std::thread::current().name().unwrap().to_owned();
     let unshare = |last: &str| {
         let mut command = Command::new("unshare");
-        command.args(["-rn", "sh", "-ec", &format!("PATH=$PATH:/usr/sbin\nip link set lo up\n{setup}\n{last}")]);
+        command.args(["-rnm", "sh", "-ec", &format!("PATH=$PATH:/usr/sbin\nip link set lo up\n{setup}\n{last}")]);
         command
     };
     if !unshare("true").output().is_ok_and(|output| output.status.success()) {
@@ -76,6 +76,48 @@ async fn the_next_address_of_a_name_is_tried_and_a_missing_route_excuses_nothing
         assert_eq!(ask_with(&prober, Transport::Http, &open, &get(0)).await.unwrap().status, 200);
         let closed = ask_with(&prober, Transport::Http, &endpoint("a.example:80"), &get(0)).await;
         assert_eq!(closed, Err(HostReason::Refused.with(80)));
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
+    let firewall = "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }
+        add rule ip t c ip daddr 127.0.0.2 drop'";
+    if is_inside(firewall) {
+        let resolver = Resolver::new(|_| Ok(vec![[127, 0, 0, 2].into(), [127, 0, 0, 1].into()]));
+        let prober = Prober { resolver, ..Prober::new() };
+        let port = answering("a").await.service.port;
+        let udp = tokio::net::UdpSocket::bind(("127.0.0.1", port)).await.unwrap();
+        tokio::spawn(async move { udp.send_to(b"a", udp.recv_from(&mut [0]).await?.1).await });
+        let (endpoint, request) = (endpoint(&format!("a.example:{port}")), send("\r\n\r\n", 1, ""));
+        for transport in [Transport::Tcp, Transport::Udp] {
+            let exchange = prober.exchange(transport, &endpoint, None, SEED, &request, PATIENT).await;
+            assert_eq!(exchange.address, Some(([127, 0, 0, 1], port).into()));
+            assert_eq!(exchange.reply.unwrap().body, b"a");
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_an_answer_of_the_name_server_makes_a_missing_name_the_members_failure() {
+    let files = "mount -t tmpfs none /mnt; echo nameserver 127.0.0.1 >/mnt/a; echo hosts: dns >/mnt/b
+        mount --bind /mnt/a /etc/resolv.conf; mount --bind /mnt/b /etc/nsswitch.conf";
+    if is_inside(files) {
+        assert_reason("a.example:80", HostReason::Unresolved).await;
+        for (code, reason) in [(2, HostReason::Unresolved), (3, HostReason::NoSuchName)] {
+            let server = tokio::net::UdpSocket::bind("127.0.0.1:53").await.unwrap();
+            let answer = async {
+                let mut message = [0; 512];
+                while let Ok((length, client)) = server.recv_from(&mut message).await {
+                    (message[2], message[3]) = (0x81, 0x80 | code);
+                    server.send_to(&message[..length], client).await.unwrap();
+                }
+            };
+            tokio::select! {
+                () = answer => panic!("the name server failed"),
+                () = assert_reason("a.example:80", reason) => {}
+            }
+        }
     }
 }
 

@@ -80,6 +80,26 @@ async fn a_datagram_is_answered_only_from_its_address_and_between_its_times() {
 }
 
 #[tokio::test]
+async fn a_datagram_is_sent_again_and_the_reply_has_the_times_of_its_own_request() {
+    let exchanges = [0, 1].map(|answered| async move {
+        let service = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = endpoint(&service.local_addr().unwrap().to_string());
+        let serve = async {
+            let first = service.recv_from(&mut [0]).await.unwrap().1;
+            let between_us = Stopwatch::start().stop().sent_us;
+            let clients = [first, service.recv_from(&mut [0]).await.unwrap().1];
+            service.send_to(b"b", clients[answered]).await.unwrap();
+            between_us
+        };
+        let (prober, request) = (Prober::new(), send("a", 1, ""));
+        let asking = prober.exchange(Transport::Udp, &endpoint, None, SEED, &request, 2 * IMPATIENT);
+        let (between_us, exchange) = tokio::join!(serve, asking);
+        assert_eq!(exchange.reply.unwrap().sent_us > between_us, answered == 1);
+    });
+    futures_util::future::join_all(exchanges).await;
+}
+
+#[tokio::test]
 async fn a_closed_udp_port_is_refused_at_once() {
     // A socket that is connected elsewhere reserves the port, and receives nothing.
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();

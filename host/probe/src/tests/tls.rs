@@ -1,7 +1,12 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair, date_time_ymd,
+};
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, SupportedProtocolVersion};
 use rustls_native_certs::CertificateResult;
@@ -40,12 +45,12 @@ async fn serve_tls(
 ) -> Endpoint {
     let key = KeyPair::generate().unwrap();
     let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
+    let signer = any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into()).unwrap();
     let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[version])
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())
-        .unwrap();
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signer))));
     config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
     serve(move |stream| {
@@ -92,7 +97,20 @@ async fn an_invalid_certificate_fails_with_its_cause() {
     let (ours, other) = (authority("ours"), authority("other"));
     let (mut expired, mut early) = (valid_for("127.0.0.1"), valid_for("127.0.0.1"));
     (expired.not_after, early.not_before) = (date_time_ymd(2001, 2, 3), date_time_ymd(4000, 2, 3));
+    let [mut of_authority, mut of_client, mut extended] = ["127.0.0.1"; 3].map(valid_for);
+    of_authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    of_client.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    let mut extension = CustomExtension::from_oid_content(&[2, 5, 29, 99], vec![5, 0]);
+    extension.set_criticality(true);
+    extended.custom_extensions.push(extension);
+    let mut nameless = CertificateParams::new(Vec::new()).unwrap();
+    nameless.is_ca = IsCa::ExplicitNoCa;
     for (certificate, issuer, reason) in [
+        (of_authority, &ours, HostReason::CertificatePurpose),
+        (of_client, &ours, HostReason::CertificatePurpose),
+        (valid_for("127.0.0.1"), &authority("ours"), HostReason::CertificateSignature),
+        (nameless, &ours, HostReason::CertificateNoNames),
+        (extended, &ours, HostReason::CertificateInvalid),
         (expired, &ours, HostReason::CertificateExpired),
         (early, &ours, HostReason::CertificateExpired),
         (valid_for("a.example"), &ours, HostReason::CertificateName),
@@ -100,6 +118,24 @@ async fn an_invalid_certificate_fails_with_its_cause() {
     ] {
         let endpoint = serve_tls(&certificate, issuer, &TLS13).await;
         assert_eq!(ask_with(&trusting(&ours), Transport::Tls, &endpoint, &send("", 0, "")).await, Err(reason.into()));
+    }
+}
+
+#[tokio::test]
+async fn the_alert_of_a_server_names_the_cause() {
+    let prober = trusting(&authority("ours"));
+    for (alert, reason) in [
+        (40, HostReason::TlsUnsupported),
+        (70, HostReason::TlsUnsupported),
+        (112, HostReason::CertificateName),
+        (120, HostReason::NotHttp),
+        (80, HostReason::Tls),
+    ] {
+        let endpoint = serve(move |mut stream| async move {
+            stream.write_all(&[21, 3, 3, 0, 2, 2, alert]).await?;
+            stream.read_to_end(&mut Vec::new()).await
+        });
+        assert_eq!(ask_with(&prober, Transport::Https, &endpoint.await, &get(0)).await, Err(reason.into()), "{alert}");
     }
 }
 

@@ -220,7 +220,10 @@ impl Driver {
         Ok(())
     }
 
-    fn receive(&mut self, position: u32, Exchange { reply, duration_us }: Exchange) {
+    fn receive(&mut self, position: u32, Exchange { reply, duration_us, address }: Exchange) {
+        if let Some(address) = address {
+            self.walk.with(|walk| walk.note_address(position, address.ip()));
+        }
         match reply {
             Ok(reply) if self.waiting.bytes + reply.bytes() <= WAITING_BYTES => {
                 self.waiting.bytes += reply.bytes();

@@ -111,7 +111,7 @@ impl Trial {
         getrandom::fill(&mut seed).map_err(busy)?;
         let requests = spawn_blocking(move || preparing.prepare(&[seed])).await.map_err(busy)?;
         let request = requests.ok().and_then(|mut requests| requests.pop()).ok_or(HostReason::Fault)?;
-        let Exchange { reply, duration_us } =
+        let Exchange { reply, duration_us, .. } =
             prober.exchange(self.transport, &endpoint, Some(&filter), seed, &request, self.timeout).await;
         let verdict = match reply {
             Ok(reply) => {

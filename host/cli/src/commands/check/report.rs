@@ -7,6 +7,7 @@ use kernel::base::format::hex;
 use kernel::checks::exchange::{Reply, Request, Seed};
 use kernel::checks::filter::DEFAULT_PORTS;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use kernel::checks::service::Host;
 use kernel::policies::decide::Description;
 use probe::Exchange;
 use serde_json::{Value, json};
@@ -56,6 +57,7 @@ impl Report {
             "text": view.text,
             "value": view.value,
             "duration_us": view.duration_us,
+            "address": self.exchange.address,
             "name": self.description.name,
             "version": self.description.version,
             "config": serde_json::from_str::<Value>(&self.config).unwrap_or_default(),
@@ -79,6 +81,8 @@ impl Report {
         rows.extend((!server_name.is_empty()).then(|| ("", format!("host: {server_name}"))));
         rows.extend(request.headers.iter().map(|(name, value)| ("", format!("{name}: {value}"))));
         rows.extend((!request.body.is_empty()).then(|| ("", body_text(&request.body, false))));
+        let has_name = matches!(self.url.endpoint.host, Host::Name(_));
+        rows.extend(self.exchange.address.filter(|_| has_name).map(|address| ("address", address.to_string())));
         rows.extend(self.exchange.reply.as_ref().ok().and_then(|reply| Some(("reply", self.reply_text(reply)?))));
         rows.extend([
             ("value", self.verdict.value.to_string()),
@@ -110,7 +114,8 @@ impl Report {
             Some("--name sets the name for this command".into())
         } else if matches!(reason, Some(HostReason::CertificateUntrusted | HostReason::NoAuthorities)) {
             Some(
-                "for a private authority, set SSL_CERT_FILE to the file with its certificate, here and on the supers"
+                "add a private authority to the system's authorities, here and on the supers. SSL_CERT_FILE replaces them \
+                 all, so that file also needs the public ones"
                     .into(),
             )
         } else if let Some((_, location)) = location {
@@ -159,7 +164,7 @@ mod tests {
             seed: [0xab; 32],
             request: Request { method: "GET".into(), path: "/".into(), reply_bytes: 99, ..Request::default() },
             verdict: reply.as_ref().err().copied().unwrap_or(judged),
-            exchange: Exchange { reply, duration_us: 1_200 },
+            exchange: Exchange { reply, duration_us: 1_200, address: Some(([192, 0, 2, 1], 80).into()) },
         }
     }
 
@@ -167,7 +172,7 @@ mod tests {
     fn a_failure_shows_its_reason_the_request_and_a_likely_cause() {
         let reply = Reply { status: 404, body: "no\n".into(), ..Reply::default() };
         let report = report("http://a.example/lastsync", Ok(reply), CheckOutcome::Failed);
-        let expected = "failed: answered 404 (1.2 ms)\nrequest  GET http://a.example:80/lastsync/\n\
+        let expected = "failed: answered 404 (1.2 ms)\nrequest  GET http://a.example:80/lastsync/\naddress  192.0.2.1:80\n\
                         reply    status 404, 3 bytes: no\\n\nvalue    404\ncheck    mine 1.0\nconfig   {}\nseed     abab";
         assert!(report.text().starts_with(expected), "{}", report.text());
         assert!(report.hint().unwrap().ends_with(r#"{"path":"/lastsync"}"#));

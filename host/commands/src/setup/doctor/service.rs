@@ -134,6 +134,13 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome) -> &'static s
         HostReason::CertificateExpired => "renew the certificate, and reload the service",
         HostReason::CertificateName => "set service.name to a name in the certificate, and restart the node",
         HostReason::CertificateUntrusted => "use a certificate from a public authority, and serve its whole chain",
+        HostReason::CertificateAlgorithm
+        | HostReason::CertificatePurpose
+        | HostReason::CertificateNoNames
+        | HostReason::CertificateSignature
+        | HostReason::CertificateInvalid => "replace the certificate, and reload the service",
+        HostReason::HeadersTooLong | HostReason::TlsUnsupported => "change the service's config, and reload it",
+        HostReason::NoSuchName => "restore the name, or ask the operator to approve another endpoint",
         HostReason::AddressNotAllowed => {
             "ask the operator to add this network to checks.allow_networks, or to approve a public endpoint"
         }
