@@ -563,6 +563,16 @@ groups:
         annotations:
           summary: "The nodes of a cluster run different releases."
           description: "Finish the upgrade (operations.md#upgrade)."
+      - alert: PingwardCertificateExpiring
+        expr: |-
+          pingward_certificate_expiring == 1
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires soon, or has expired."
+          description: "Renew its files, and send the node `SIGHUP`; see Renewals (access.md#renewals)."
       - alert: PingwardDiskFillingUp
         expr: |-
           # The short range prevents an alert after one large write, such as a backup.

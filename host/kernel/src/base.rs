@@ -15,3 +15,4 @@ pub mod shared;
 pub mod standing;
 pub mod text;
 pub mod units;
+pub mod validity;

@@ -9,6 +9,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use config::Role;
+use net::listen::certificate::ServedCertificate;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
@@ -51,6 +52,8 @@ pub struct Metrics {
     pub events_lagged: Counter,
     /// The folder whose disk space is exported; `None` if the node has no data folder.
     pub data_dir: Option<PathBuf>,
+    /// The certificate whose end is exported; `None` without TLS.
+    certificate: Option<ServedCertificate>,
 }
 
 impl fmt::Debug for Metrics {
@@ -74,12 +77,18 @@ impl Metrics {
             connections_refused: Counter::default(),
             events_lagged: Counter::default(),
             data_dir: None,
+            certificate: None,
         }
     }
 
     /// Creates all metrics for a node that may have a data folder.
     pub fn with_data_dir(data_dir: Option<PathBuf>) -> Self {
         Self { data_dir, ..Self::new() }
+    }
+
+    /// Also exports when the certificate of the REST address expires.
+    pub fn with_certificate(self, certificate: Option<ServedCertificate>) -> Self {
+        Self { certificate, ..self }
     }
 
     /// Counts an answered request. `route` is the pattern and not the path, because clients could create an unlimited
@@ -99,6 +108,12 @@ impl Metrics {
         let help = "Connections rejected at a limit or closed after a timeout";
         series.add("connections_refused", help, self.connections_refused.clone());
         series.add("events_lagged", "Clients of the event stream that were too slow", self.events_lagged.clone());
+        let certificate = self.certificate.as_ref();
+        let end = certificate.and_then(|served| i64::try_from(served.validity()?.until_ms / 1_000).ok());
+        series.add_gauge("certificate_expiry_timestamp_seconds", "When the served TLS certificate expires", end);
+        let is_expiring = certificate.and_then(ServedCertificate::expiry_warning).is_some();
+        let help = "Whether the node serves a TLS certificate that expires soon, or has expired";
+        series.add_gauge("certificate_expiring", help, Some(i64::from(is_expiring)));
         series
     }
 }

@@ -1,8 +1,12 @@
 //! The secrets of the REST address, which a reload reads again: the admin token and the TLS certificate.
 
+use std::time::Duration;
+
 use config::{Config, Role};
 use net::listen::certificate::{Certificate, CertificateError, ServedCertificate};
 use rest::access::{AdminAuth, TokenError};
+
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Clones share the secrets.
 #[derive(Clone, Debug)]
@@ -22,9 +26,6 @@ impl Access {
         given_token: Option<String>,
     ) -> Result<Self, CertificateError> {
         let certificate = config.tls.as_ref().map(Certificate::load).transpose()?;
-        if let Some(error) = certificate.as_ref().and_then(|certificate| certificate.expired.as_ref()) {
-            tracing::warn!(%error, "clients will refuse the TLS certificate");
-        }
         Ok(Self {
             admin: AdminAuth::none(),
             certificate: certificate.map(ServedCertificate::new),
@@ -75,5 +76,18 @@ impl Access {
             Ok(false) => {}
             Err(error) => tracing::error!(%error, "keeping the old TLS certificate"),
         }
+    }
+}
+
+/// Logs when the end of a certificate comes near, and when it has passed.
+pub(crate) async fn log_expiry(certificate: ServedCertificate) {
+    let mut logged = None;
+    loop {
+        let warning = certificate.expiry_warning();
+        if let Some(text) = warning.as_ref().filter(|_| warning != logged) {
+            tracing::warn!(hint = ServedCertificate::RENEW_HINT, "{text}");
+        }
+        logged = warning;
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
     }
 }

@@ -6,13 +6,14 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use api::notify::Sink;
-use config::{Config, Storage};
+use config::{Config, Role, Storage};
 use net::keys::{self, NodeKey};
 use net::listen::capacity::{peer_descriptors, rest_descriptors};
+use net::listen::certificate::ServedCertificate;
 use net::listen::http::serve_https;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
-use net::tasks::{Tasks, infallible};
+use net::tasks::{Tasks, infallible, run_until};
 use rest::bus::Events;
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
@@ -21,7 +22,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
 use crate::Node;
-use crate::access::Access;
+use crate::access::{Access, log_expiry};
 
 /// Connections that may wait to be accepted, unless the system allows fewer. After a restart, thousands of followers
 /// connect to a super each second. One that finds the queue full waits for a second.
@@ -90,7 +91,8 @@ impl Base {
         let access = Access::open(&config, has_folder, options.admin_token.clone())?;
         let rest = bind(config.rest, "listen.rest").await?;
         let rest_address = rest.local_addr()?;
-        let metrics = Arc::new(Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone())));
+        let metrics = Metrics::with_data_dir(has_folder.then(|| config.data_dir.clone()));
+        let metrics = Arc::new(metrics.with_certificate(access.certificate.clone()));
         let base = Self {
             config,
             key,
@@ -122,6 +124,11 @@ impl Base {
         })
     }
 
+    /// The certificate of the REST address; `None` without TLS.
+    pub fn certificate(&self) -> Option<ServedCertificate> {
+        self.access.certificate.clone()
+    }
+
     /// The limits of the gRPC listener. They leave enough open files for REST.
     pub fn grpc_limits(&self) -> Limits {
         Limits::GRPC.capped_to(self.descriptors, rest_descriptors(self.descriptors))
@@ -139,6 +146,10 @@ impl Base {
         let (router, grpc) = (self.startup_router.tcp(), self.startup_router.grpc());
         let served = serve_https(rest, gate, self.access.certificate.clone(), router, grpc, self.tasks.draining());
         self.tasks.spawn("REST", infallible(served));
+        // A super raises an alert instead.
+        if let Some(certificate) = self.certificate().filter(|_| self.config.role != Role::Super) {
+            self.tasks.spawn("the certificate", infallible(run_until(self.tasks.draining(), log_expiry(certificate))));
+        }
     }
 
     /// Opens the REST routes, which completes the start. If the node has a data folder, this also creates its admin

@@ -7,6 +7,7 @@
 mod clock;
 mod decisions;
 pub(crate) mod divergence;
+mod expiry;
 mod forgeries;
 mod health;
 mod history;
@@ -23,6 +24,7 @@ use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
+use net::listen::certificate::ServedCertificate;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use store::Store;
@@ -52,6 +54,7 @@ pub struct Alerts {
     policies: PolicyManager,
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
+    certificate: Option<ServedCertificate>,
     history: HistoryWatch,
     refused_members: RefusedMembers,
     state: Arc<Mutex<AlertState>>,
@@ -68,6 +71,8 @@ pub struct AlertSources {
     pub policies: PolicyManager,
     /// Number of supers whose state differs from the majority.
     pub diverged: Gauge,
+    /// The certificate of the REST address; `None` without TLS.
+    pub certificate: Option<ServedCertificate>,
 }
 
 struct AlertState {
@@ -80,7 +85,7 @@ struct AlertState {
 impl Alerts {
     /// Starts without alerts.
     pub fn new(sources: AlertSources) -> Self {
-        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged } = sources;
+        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged, certificate } = sources;
         let state = AlertState {
             settled: (RoundId(0), Instant::now()),
             firing: AlertTracker::default(),
@@ -95,6 +100,7 @@ impl Alerts {
             checker,
             policies,
             diverged,
+            certificate,
             history,
             refused_members: RefusedMembers::default(),
             state,
@@ -127,6 +133,7 @@ impl Alerts {
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
         let streams = self.hub.streams();
+        let now_ms = self.group.now_ms();
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let name = |name: &str, key: &NodeId| if name.is_empty() { key.to_string() } else { name.to_owned() };
@@ -149,6 +156,10 @@ impl Alerts {
                 forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: state.is_created().then(|| self.history.reach(&HistoryDemand::of(state))).flatten(),
+                expiring_tokens: state
+                    .operators()
+                    .filter_map(|operator| expiry::token_alert(operator, now_ms))
+                    .collect(),
                 ..Health::default()
             }
         });
@@ -161,6 +172,7 @@ impl Alerts {
             diverged: self.diverged.get(),
             is_disputed: self.group.is_disputed(),
             has_wrong_state: self.group.divergence().is_some(),
+            expiring_certificate: self.certificate.as_ref().and_then(expiry::certificate_alert),
             members,
             ..health
         }

@@ -129,6 +129,7 @@ fn create_part(
         checker: checker.clone(),
         policies: policies.clone(),
         diverged: metrics.diverged.clone(),
+        certificate: base.certificate(),
     });
     let senders = Senders { order: watch::Sender::default(), warnings: watch::Sender::default() };
     let part = SuperPart {

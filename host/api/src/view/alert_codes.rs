@@ -69,6 +69,8 @@ alert_codes! {
     StatementRefused = "statement_refused", Cluster;
     StatementUnchecked = "statement_unchecked", Cluster;
     HistoryShort = "history_short", EachSuper;
+    CertificateExpiring = "certificate_expiring", EachSuper;
+    TokenExpiring = "token_expiring", Cluster;
     ChangesLost = "changes_lost", Cluster;
 }
 

@@ -5,9 +5,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
+use api::text::format_utc;
 use config::TlsFiles;
 use kernel::base::text::decode;
+use kernel::base::validity::Validity;
 use parking_lot::RwLock;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::ring;
@@ -18,6 +21,8 @@ use rustls::sign::{CertifiedKey, SigningKey};
 use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 use zeroize::Zeroizing;
+
+use crate::cluster_time::system_time_ms;
 
 /// Maximum size of each file. A usual chain has a few kilobytes.
 const FILE_BYTES: u64 = 256 << 10;
@@ -74,6 +79,8 @@ pub struct Certificate {
     config: Arc<ServerConfig>,
     /// Set if it has expired. That does not stop a start, because the node's other work needs no certificate.
     pub expired: Option<CertificateError>,
+    /// `None` if its dates cannot be read.
+    validity: Option<Validity>,
 }
 
 impl Certificate {
@@ -92,7 +99,10 @@ impl Certificate {
         };
         // TLS sends the server's own certificate first.
         let own = chain.remove(own);
-        let expired = expired_at(&own).map(|at| FileFault::Expired(at).of_certificate(files));
+        let validity = read_validity(&own);
+        let ended = validity.filter(|validity| validity.has_ended(system_time_ms()));
+        let expired = ended.and_then(|ended| jiff::Timestamp::from_millisecond(ended.until_ms.try_into().ok()?).ok());
+        let expired = expired.map(|at| FileFault::Expired(at).of_certificate(files));
         chain.insert(0, own);
         let resolver = rustls::sign::SingleCertAndKey::from(CertifiedKey::new(chain.clone(), key));
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -101,7 +111,16 @@ impl Certificate {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(resolver));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Self { chain, config: Arc::new(config), expired })
+        Ok(Self { chain, config: Arc::new(config), expired, validity })
+    }
+
+    /// Describes the end of the certificate, if that is near or has passed.
+    pub fn expiry_warning(&self, now_ms: u64) -> Option<String> {
+        let validity = self.validity.filter(|validity| validity.needs_renewal(now_ms))?;
+        let (verb, effect) =
+            if validity.has_ended(now_ms) { ("expired", "refuse") } else { ("expires", "will refuse") };
+        let at = format_utc(validity.until_ms);
+        Some(format!("the TLS certificate of this node {verb} at {at}, so clients {effect} it"))
     }
 }
 
@@ -110,6 +129,9 @@ impl Certificate {
 pub struct ServedCertificate(Arc<RwLock<Certificate>>);
 
 impl ServedCertificate {
+    /// The remedy for [`Self::expiry_warning`].
+    pub const RENEW_HINT: &str = "renew the files in rest.tls_cert and rest.tls_key, and send the node SIGHUP";
+
     pub fn new(certificate: Certificate) -> Self {
         Self(Arc::new(RwLock::new(certificate)))
     }
@@ -127,6 +149,15 @@ impl ServedCertificate {
         let is_new = served.chain != new.chain;
         *served = new;
         Ok(is_new)
+    }
+
+    pub fn validity(&self) -> Option<Validity> {
+        self.0.read().validity
+    }
+
+    /// [`Certificate::expiry_warning`] by this machine's clock.
+    pub fn expiry_warning(&self) -> Option<String> {
+        self.0.read().expiry_warning(system_time_ms())
     }
 
     pub(super) fn acceptor(&self) -> TlsAcceptor {
@@ -162,15 +193,20 @@ fn read_key(path: &Path) -> Result<Arc<dyn SigningKey>, FileFault> {
 }
 
 /// rustls shows a certificate's dates only in an error. It checks them before it looks for an authority.
-fn expired_at(certificate: &CertificateDer<'_>) -> Option<jiff::Timestamp> {
+fn read_validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
+    use rustls::CertificateError::{ExpiredContext, NotValidYetContext};
+
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
-    let checked =
-        verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], UnixTime::now(), &[]);
-    let Err(rustls::Error::InvalidCertificate(rustls::CertificateError::ExpiredContext { not_after, .. })) = checked
-    else {
-        return None;
+    let violated_date_ms = |seconds| {
+        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        match verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], time, &[]) {
+            Err(rustls::Error::InvalidCertificate(
+                ExpiredContext { not_after: date, .. } | NotValidYetContext { not_before: date, .. },
+            )) => Some(date.as_secs().saturating_mul(1_000)),
+            Ok(()) | Err(_) => None,
+        }
     };
-    jiff::Timestamp::from_second(not_after.as_secs().try_into().ok()?).ok()
+    Some(Validity { from_ms: violated_date_ms(0).unwrap_or(0), until_ms: violated_date_ms(u64::MAX)? })
 }
 
 #[cfg(test)]
@@ -241,9 +277,14 @@ mod tests {
         let (folder, (cert, key), (old_cert, old_key)) = (tempfile::tempdir().unwrap(), pair(4000), pair(2001));
         let expired = Certificate::load(&write(folder.path(), &old_cert, &old_key)).unwrap();
         assert!(expired.expired.as_ref().unwrap().to_string().contains("expired at 2001-02-03"));
+        let end_ms = expired.validity.unwrap().until_ms;
+        assert_eq!(expired.expiry_warning(end_ms - 8 * 86_400_000), None);
+        assert!(expired.expiry_warning(end_ms - 6 * 86_400_000).unwrap().contains("expires at 2001-02-03"));
         let served = ServedCertificate::new(expired);
+        assert!(served.expiry_warning().unwrap().contains("expired at 2001-02-03"));
         let files = write(folder.path(), cert, key);
         assert_eq!([served.reload(&files).unwrap(), served.reload(&files).unwrap()], [true, false]);
+        assert_eq!(served.expiry_warning(), None);
         let error = served.reload(&write(folder.path(), old_cert, old_key)).unwrap_err();
         assert!(matches!(error.fault, FileFault::Expired(_)), "{error}");
     }

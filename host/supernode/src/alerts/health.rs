@@ -68,6 +68,8 @@ pub struct Health {
     pub checks: CheckHealth,
     /// How far back history reaches; `None` until this super has a cluster and has measured its history.
     pub history: Option<Reach>,
+    pub expiring_certificate: Option<Alert>,
+    pub expiring_tokens: Vec<Alert>,
 }
 
 impl Health {
@@ -168,6 +170,7 @@ impl Health {
         all.extend(self.unapproved_policies.iter().map(Unapproved::alert));
         all.extend(self.checks.alerts.iter().cloned());
         all.extend(self.history.as_ref().and_then(history::alert));
+        all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());
         all
     }
 }

@@ -4,10 +4,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use config::{Config, Role};
+use net::cluster_time::system_time_ms;
 use net::files::TOKEN_FILE;
 use net::keys;
 use net::keys::{KeyError, NodeKey};
-use net::listen::certificate::Certificate;
+use net::listen::certificate::{Certificate, ServedCertificate};
 use rest::access::{AdminAuth, TokenError};
 use rustix::fs::{Access, access};
 
@@ -29,12 +30,11 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 
 fn check_certificate(config: &Config) -> Option<Finding> {
     let files = config.tls.as_ref()?;
-    let (verdict, detail) = match Certificate::load(files).map(|certificate| certificate.expired) {
-        Ok(None) => (Verdict::Ok, format!("{} fits its key, and has not expired", files.cert.display())),
-        Ok(Some(expired)) => (Verdict::Warning, expired.to_string()),
-        Err(error) => (Verdict::Problem, error.to_string()),
-    };
-    Some(Finding { verdict, ..Finding::ok("tls", detail) })
+    Some(match Certificate::load(files).map(|certificate| certificate.expiry_warning(system_time_ms())) {
+        Ok(None) => Finding::ok("tls", format!("{} fits its key, and has not expired", files.cert.display())),
+        Ok(Some(warning)) => Finding::warning("tls", warning, ServedCertificate::RENEW_HINT),
+        Err(error) => Finding { verdict: Verdict::Problem, ..Finding::ok("tls", error.to_string()) },
+    })
 }
 
 fn check_token(config: &Config) -> Option<Finding> {

@@ -373,6 +373,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
             checker,
             policies,
             diverged: Gauge::default(),
+            certificate: None,
         }),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),

@@ -1,0 +1,42 @@
+//! Alerts about a certificate or a token that expires soon. Each lasts beyond the end, until an operator has acted.
+
+use api::text::format_utc;
+use api::view::{Alert, AlertCode};
+use kernel::base::validity::Validity;
+use kernel::operator::names::NamedOperator;
+use net::listen::certificate::ServedCertificate;
+
+pub(super) fn certificate_alert(certificate: &ServedCertificate) -> Option<Alert> {
+    Some(AlertCode::CertificateExpiring.alert(certificate.expiry_warning()?, ServedCertificate::RENEW_HINT))
+}
+
+/// Alerts are public and the names of operators are not, so only the time identifies the token.
+pub(super) fn token_alert(operator: &NamedOperator, now_ms: u64) -> Option<Alert> {
+    let validity = Validity { from_ms: operator.added_ms, until_ms: operator.expires_ms? };
+    validity.needs_renewal(now_ms).then(|| {
+        let verb = if validity.has_ended(now_ms) { "expired" } else { "expires" };
+        let summary = format!("the token of a named operator {verb} at {}", format_utc(validity.until_ms));
+        let hint =
+            "`pingward operators list` shows whose it is; revoke the name, and add it again if it is still needed";
+        AlertCode::TokenExpiring.alert(summary, hint).about(validity.until_ms)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::Digest;
+    use kernel::operator::names::OperatorRole;
+
+    use super::*;
+
+    #[test]
+    fn a_token_raises_an_alert_before_and_after_its_end() {
+        let (name, role, digest) = ("dana".into(), OperatorRole::Auditor, Digest([1; 32]));
+        let operator = NamedOperator { name, role, digest, added_ms: 0, expires_ms: Some(4_000) };
+        assert_eq!(token_alert(&operator, 2_000), None);
+        let [before, after] = [3_000, 5_000].map(|now_ms| token_alert(&operator, now_ms).unwrap());
+        assert!(before.summary.contains("expires at") && after.summary.contains("expired at"));
+        assert_eq!(before.about, after.about, "the expiry resolves nothing");
+        assert_eq!(token_alert(&NamedOperator { expires_ms: None, ..operator }, u64::MAX), None);
+    }
+}
