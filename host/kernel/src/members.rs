@@ -31,6 +31,7 @@ pub mod reliability;
 pub mod remove;
 pub mod status;
 mod table;
+pub mod unpaid;
 pub mod warning;
 pub mod welcome;
 

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use api::view::name_of;
 use kernel::members::Member;
+use kernel::members::unpaid::UnpaidMembers;
 use kernel::members::warning::Warning;
 use kernel::policies::decide::LimitSettings;
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use kernel::{NodeId, RoundId, State};
 use rest::bus::Events;
+use store::Store;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -23,12 +25,13 @@ const TIME_DIVISOR: u64 = 10;
 /// The same limit for long rounds, ms. Missing followers get their status only afterwards.
 const MAX_TIME_MS: u64 = 1_000;
 
-/// The outlooks of the members that were missing in a round.
+/// The outlooks of the members that were missing in a round, and the members that earn nothing.
 #[derive(Debug, Default)]
 pub struct EarlyWarnings {
     /// The settled round.
     pub round: RoundId,
     outlooks: BTreeMap<NodeId, Outlook>,
+    unpaid: UnpaidMembers,
 }
 
 /// The latest early warnings of this super.
@@ -36,8 +39,8 @@ pub type LatestWarnings = watch::Receiver<Arc<EarlyWarnings>>;
 
 impl EarlyWarnings {
     /// The warnings after a round.
-    pub const fn new(round: RoundId, outlooks: BTreeMap<NodeId, Outlook>) -> Self {
-        Self { round, outlooks }
+    pub fn new(round: RoundId, outlooks: BTreeMap<NodeId, Outlook>) -> Self {
+        Self { round, outlooks, unpaid: UnpaidMembers::default() }
     }
 
     /// All warnings for a member in one; `None` if there are none.
@@ -45,7 +48,7 @@ impl EarlyWarnings {
         // The state may be a round ahead, in which the member has answered.
         let is_missing = state.members.get(node).is_some_and(|member| state.is_missing(member));
         let early = self.outlooks.get(node).filter(|_| is_missing).and_then(Outlook::warning);
-        Warning::join([early, state.cluster_warning(node)])
+        Warning::join([early, state.cluster_warning(node), self.unpaid.warning(state, node)])
     }
 }
 
@@ -81,6 +84,7 @@ pub fn outlook_of(group: &Group, policies: &PolicyManager, time_ms: u64, node: &
 /// When the group has ended, or the computation has panicked.
 pub async fn run(
     group: Group,
+    store: Arc<Store>,
     policies: PolicyManager,
     events: Events,
     latest: watch::Sender<Arc<EarlyWarnings>>,
@@ -95,10 +99,14 @@ pub async fn run(
             settled = applied.wait_for(|applied| applied.settled > done) => drop(settled?),
         }
         let (group, policies, events, latest) = (group.clone(), policies.clone(), events.clone(), latest.clone());
+        let store = Arc::clone(&store);
         let step = move || {
             let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
-            let warnings =
-                Arc::new(look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member)));
+            let warnings = look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member));
+            // The next write or request reports a failing disk.
+            let (record, before) = (store.round(warnings.round).ok().flatten(), Arc::clone(&latest.borrow()));
+            let unpaid = record.map_or_else(|| before.unpaid.clone(), |record| before.unpaid.after(&record));
+            let warnings = Arc::new(EarlyWarnings { unpaid, ..warnings });
             latest.send_replace(Arc::clone(&warnings));
             let (now_ms, news) = group.read(|state| {
                 announced.end_outages(state);

@@ -166,8 +166,8 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let publishing =
         publish_cluster_events(part.group.clone(), events.clone(), Arc::clone(&part.metrics), tasks.draining());
     tasks.spawn("events", infallible(publishing));
-    let warning =
-        early_warnings::run(part.group.clone(), part.policies.clone(), events.clone(), warnings, tasks.draining());
+    let (group, store) = (part.group.clone(), Arc::clone(&part.store));
+    let warning = early_warnings::run(group, store, part.policies.clone(), events.clone(), warnings, tasks.draining());
     tasks.spawn("early warnings", warning);
     tasks.spawn("alerts", infallible(part.alerts.clone().run(tasks.draining())));
     tasks.spawn("validators", part.hub.clone().run(events.clone(), Arc::clone(&part.metrics), tasks.draining()));

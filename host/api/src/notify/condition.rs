@@ -154,6 +154,10 @@ impl Condition {
     /// Whether the warning is about another problem than the one before it. A countdown changes its text in each round,
     /// and must not cause a notification each time.
     fn has_new_warning(&self, before: &Self) -> bool {
+        // Some policies pay only in a few rounds, and each pause would be a notification.
+        if self.warning_causes == [WarningCause::NoPoints.name()] {
+            return false;
+        }
         let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
         let (Some(text), Some(earlier)) = (&self.warning, &before.warning) else { return true };
@@ -190,6 +194,7 @@ mod tests {
         assert!(!first.has_new_warning(&warned("stored by an older release", &[])));
         let of_older_super = |text: &str| warned(text, &[]).has_new_warning(&warned("banned in about 1 min", &[]));
         assert!(of_older_super("update the node") && !of_older_super("banned in about 50 s"));
+        assert!(!warned("no points", &["no_points"]).has_new_warning(&Condition::default()));
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
         assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
     }

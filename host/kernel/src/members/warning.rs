@@ -21,6 +21,8 @@ crate::named_enum! {
         Outdated = "outdated",
         /// The cluster pays nobody.
         Unpaid = "unpaid",
+        /// The member is up, and the reward policy gives it nothing.
+        NoPoints = "no_points",
         /// Another machine connects with the member's key.
         DuplicateKey = "duplicate_key",
     }

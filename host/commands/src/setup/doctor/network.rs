@@ -111,6 +111,8 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
+    let warning = status.own.as_ref().and_then(|own| own.warning.clone());
+    findings.extend(warning.map(|warning| Finding::warning("member", warning, "`pingward explain` has the details")));
     // A super checks the service of the config on request, but in rounds the one that the node declares.
     if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
         let detail = "the running node declares another service than its config";

@@ -4,6 +4,7 @@ use api::view::CheckView;
 use config::{CommandLine, Config, PeerAddress};
 use follower::health::{HealthFailure, HealthRunner};
 use kernel::checks::CheckMode;
+use kernel::checks::exchange::Transport;
 use kernel::checks::result::{CheckOutcome, HostReason};
 use net::dial::host_port;
 use net::joining::client::{SetupClient, SetupError};
@@ -93,7 +94,9 @@ fn judge(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
     };
     let target = if answer.endpoint.is_empty() { "this node" } else { &answer.endpoint };
     let detail = format!("{address} checked {target}; {}", CheckView::from(&line).summary());
-    let hint = advice(u16::try_from(answer.reason).ok().and_then(HostReason::from_code), line.outcome);
+    let scheme = answer.endpoint.split_once("://").map(|(scheme, _)| scheme);
+    let is_http = scheme.and_then(Transport::parse).is_some_and(Transport::is_http);
+    let hint = advice(u16::try_from(answer.reason).ok().and_then(HostReason::from_code), line.outcome, is_http);
     match line.outcome {
         CheckOutcome::Passed => (Finding::ok("service", detail), true),
         CheckOutcome::Failed if answer.mode == CheckMode::Enforce.name() => {
@@ -107,12 +110,13 @@ fn judge(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
 }
 
 /// `reason` is `None` for a verdict of the component.
-const fn advice(reason: Option<HostReason>, outcome: CheckOutcome) -> &'static str {
+const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool) -> &'static str {
     let Some(reason) = reason else {
         return match outcome {
-            CheckOutcome::Failed => {
+            CheckOutcome::Failed if is_http => {
                 "the super reaches the service, but rejects its reply: repair it, or correct service.path and service.name"
             }
+            CheckOutcome::Failed => "the super reaches the service, but rejects its reply: repair the service",
             CheckOutcome::Passed | CheckOutcome::Unknown => {
                 "the check cannot judge the reply; tell the operator if that lasts"
             }
@@ -187,7 +191,10 @@ mod tests {
         let failed = |reason, text| judge("a:1", answer(CheckMode::Enforce, CheckOutcome::Failed, reason, text)).0;
         let stale = failed(2, "3 days behind");
         assert_eq!(stale.detail, "a:1 checked http://192.0.2.1:80; failed: 3 days behind");
-        assert!(stale.hint.unwrap().contains("rejects its reply"));
+        assert!(stale.hint.unwrap().contains("correct service.path"));
+        let time_server = answer(CheckMode::Enforce, CheckOutcome::Failed, 2, "clock is 5 s off");
+        let wrong_clock = judge("a:1", CheckServiceAnswer { endpoint: "udp://192.0.2.1:123".into(), ..time_server }).0;
+        assert!(wrong_clock.hint.unwrap().ends_with("repair the service"));
         assert!(failed(HostReason::Refused.code(), "").hint.unwrap().starts_with("start the service"));
     }
 
