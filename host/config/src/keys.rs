@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -217,6 +217,8 @@ keys! {
 
     "follower.connect_port" = 7101, FOLLOWER, CONNECT_PORT: u16 = types::PORT, field connect_port,
         "source port of this follower's connections, declared in its hello; 0 = any free port";
+    "follower.connect_from" = "", FOLLOWER, CONNECT_FROM: Option<IpAddr> = types::SOURCE, field connect_from,
+        "source of this follower's connections, where supers check its service: \"ipv4\", \"ipv6\" or an address; empty = any";
     "follower.address" = "", FOLLOWER, ADDRESS: String = printable(PONG_ADDRESS_CHARS), field address,
         "the address that this follower's pongs report, for information only; empty = listen.rest";
     "follower.health_command" = [], FOLLOWER, HEALTH_COMMAND: Option<CommandLine> = types::COMMAND, in health.command,

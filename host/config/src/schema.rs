@@ -38,6 +38,8 @@ pub enum TextKind {
     Path { may_be_empty: bool },
     /// `ip:port` to listen on.
     Listen,
+    /// Empty, `ipv4`, `ipv6`, or an IP address.
+    Source,
     /// Empty, or the secret URL of a webhook.
     Webhook,
     /// Empty, or the URL of a REST API.
@@ -93,6 +95,7 @@ impl TextKind {
             Self::Name => "a name: 1 to 32 characters of a-z, 0-9 and -".into(),
             Self::Path { .. } => "a path as text".into(),
             Self::Listen => "an address to listen on, such as \"127.0.0.1:7001\"".into(),
+            Self::Source => "\"ipv4\", \"ipv6\", or an IP address of this machine without a port".into(),
             Self::Webhook | Self::PublicUrl => "a URL that begins with https:// or http://".into(),
             Self::Printable(longest) => format!("text of at most {longest} printable ASCII characters"),
             Self::Versions => "a range of versions, such as \">=0.1, <0.2\"".into(),

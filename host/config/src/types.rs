@@ -1,6 +1,6 @@
 //! The types that the table of keys uses. Each one pairs the form of a value with the Rust type of its field.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -52,6 +52,15 @@ pub const fn component(may_be_empty: bool) -> Type<Option<Component>> {
     })
 }
 
+/// A family is its unspecified address.
+pub fn parse_source(text: &str) -> Option<IpAddr> {
+    match text.to_ascii_lowercase().as_str() {
+        "ipv4" => Some(Ipv4Addr::UNSPECIFIED.into()),
+        "ipv6" => Some(Ipv6Addr::UNSPECIFIED.into()),
+        address => address.trim_matches(['[', ']']).parse().ok().map(|ip: IpAddr| ip.to_canonical()),
+    }
+}
+
 pub const SWITCH: Type<bool> = Type { kind: Kind::Switch, convert: |value, _| value.switch() };
 pub const PORT: Type<u16> = Type { kind: Kind::Port, convert: |value, _| value.number()?.try_into().ok() };
 pub const PORT_OR_NONE: Type<u16> = Type { kind: Kind::Number { min: 0, max: u16::MAX as u64 }, ..PORT };
@@ -68,6 +77,7 @@ pub const PATH: Type<PathBuf> =
 pub const OPTIONAL_PATH: Type<Option<PathBuf>> =
     text(TextKind::Path { may_be_empty: true }, |value, folder| value.optional(|path| folder.join(path)));
 pub const LISTEN: Type<SocketAddr> = text(TextKind::Listen, |value, _| value.text()?.parse().ok());
+pub const SOURCE: Type<Option<IpAddr>> = text(TextKind::Source, |value, _| Some(parse_source(value.text()?)));
 pub const WEBHOOK: Type<Option<WebhookUrl>> =
     text(TextKind::Webhook, |value, _| Some(WebhookUrl::parse(value.text()?).ok()));
 pub const PUBLIC_URL: Type<Option<String>> = text(TextKind::PublicUrl, |value, _| value.optional(str::to_owned));

@@ -244,6 +244,7 @@ fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
         TextKind::Name => accept_if(text.is_empty() || is_name(text)),
         TextKind::Path { may_be_empty } => accept_if(may_be_empty || !text.is_empty()),
         TextKind::Printable(longest) => accept_if(is_printable(text, longest)),
+        TextKind::Source => accept_if(text.is_empty() || crate::types::parse_source(text).is_some()),
         TextKind::Versions => accept_if(Settings::default().set(Settings::ACCEPT_VERSIONS, text).is_ok()),
         TextKind::Component { may_be_empty } => accept_if((may_be_empty || !text.is_empty()) && text != "builtin:"),
         TextKind::Webhook | TextKind::PublicUrl if text.is_empty() => Ok(Value::Text(String::new())),

@@ -23,7 +23,7 @@ const MAX_ADDRESSES: usize = 16;
 /// The address and port from which to connect.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LocalEndpoint {
-    /// The address; `None` = the system chooses.
+    /// The address; `None` = the system chooses. An unspecified address chooses only the family.
     pub address: Option<IpAddr>,
     /// The port; 0 = any free one.
     pub port: u16,
@@ -64,7 +64,15 @@ pub fn connect(
     within: Duration,
 ) -> BoxFuture<'_, Result<TcpStream, ConnectError>> {
     Box::pin(async move {
-        let addresses = resolve(host, port).await.map_err(ConnectError::Resolve)?;
+        let mut addresses = resolve(host, port).await.map_err(ConnectError::Resolve)?;
+        if let Some(source) = from.address {
+            addresses.retain(|to| to.is_ipv4() == source.is_ipv4());
+            if addresses.is_empty() {
+                let family = if source.is_ipv4() { "IPv4" } else { "IPv6" };
+                let why = format!("it has no {family} address, which follower.connect_from asks for");
+                return Err(ConnectError::Unreachable(io::Error::other(why)));
+            }
+        }
         connect_to_first(&addresses, from, within).await
     })
 }
@@ -114,12 +122,20 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
     let socket = socket.map_err(ConnectError::Unreachable)?;
     socket.set_reuseaddr(true).map_err(ConnectError::Unreachable)?;
     let local = SocketAddr::new(from.address.unwrap_or(any), from.port);
+    let bind_error = |error: io::Error| match from.address {
+        Some(source) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+            let why = format!("{source} is not an address of this machine; correct follower.connect_from");
+            ConnectError::Unreachable(io::Error::other(why))
+        }
+        _ if from.port != 0 => ConnectError::LocalPort(error),
+        _ => ConnectError::Unreachable(error),
+    };
     if from.port != 0 {
         // Otherwise the system would keep a closed connection for a while, and this port could not connect to the same
         // address again until then.
-        socket.set_zero_linger().and_then(|()| socket.bind(local)).map_err(ConnectError::LocalPort)?;
+        socket.set_zero_linger().and_then(|()| socket.bind(local)).map_err(bind_error)?;
     } else if from.address.is_some() {
-        socket.bind(local).map_err(ConnectError::Unreachable)?;
+        socket.bind(local).map_err(bind_error)?;
     }
     Ok(socket)
 }
@@ -160,6 +176,19 @@ mod tests {
         }
         let error = connect_to_first(&addresses[..1], LocalEndpoint::ANY, Duration::from_millis(50)).await.unwrap_err();
         assert_eq!(error.to_string(), "no answer within 0.05 s");
+    }
+
+    #[tokio::test]
+    async fn a_source_address_chooses_the_family_and_must_be_of_this_machine() {
+        let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = open.local_addr().unwrap().port();
+        let from = async |source: &str| {
+            let from = LocalEndpoint { address: source.parse().ok(), port: 0 };
+            connect("127.0.0.1", port, from, HOUR).await.map(drop).map_err(|error| error.to_string())
+        };
+        assert_eq!(from("0.0.0.0").await, Ok(()));
+        assert!(from("::").await.unwrap_err().contains("no IPv6 address"));
+        assert!(from("192.0.2.1").await.unwrap_err().contains("not an address of this machine"));
     }
 
     #[tokio::test(start_paused = true)]

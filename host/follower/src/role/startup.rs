@@ -55,7 +55,7 @@ impl PreparedFollower {
                 name: config.name.clone(),
                 supers: config.supers.clone(),
                 connect_port: config.connect_port,
-                connect_from: None,
+                connect_from: config.connect_from,
                 address: config.address.clone(),
                 rest: None,
                 service: config.service.clone(),

@@ -91,12 +91,25 @@ impl SetupClient {
     /// # Errors
     /// The super cannot be reached, or has another key than `to` or `known` names.
     pub async fn connect(key: &NodeKey, known: &KnownPeers, to: &PeerAddress, port: u16) -> Result<Self, SetupError> {
+        Self::connect_from(key, known, to, LocalEndpoint { address: None, port }).await
+    }
+
+    /// Like [`Self::connect`], from a chosen address.
+    pub async fn connect_from(
+        key: &NodeKey,
+        known: &KnownPeers,
+        to: &PeerAddress,
+        from: LocalEndpoint,
+    ) -> Result<Self, SetupError> {
         tls::install_provider();
-        let from = LocalEndpoint { address: None, port };
         // Only the node's usual connections store keys. This one may run in another process, or as another user.
         let to = PeerAddress { key: to.key.or_else(|| known.key(&host_port(to))), ..to.clone() };
         let dialed = dial(key, &KnownPeers::in_memory(), &NetworkFaults::default(), &to, from, CONNECT_TIMEOUT).await;
-        let (channel, key) = dialed.map_err(|error| SetupError::Failed(error.to_string()))?;
+        let (channel, key) = dialed.map_err(|error| {
+            // Only the cause shows whether the chosen address is at fault.
+            let cause = std::error::Error::source(&error).filter(|_| from.address.is_some());
+            SetupError::Failed(cause.map_or_else(|| error.to_string(), |cause| format!("{error} ({cause})")))
+        })?;
         Ok(Self { client: pb::setup_client::SetupClient::new(channel), key })
     }
 

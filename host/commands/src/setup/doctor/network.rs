@@ -10,6 +10,7 @@ use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
 use kernel::{NodeId, ProtocolVersion};
+use net::connect::LocalEndpoint;
 use net::connect::resolve;
 use net::dial::{free_port, host_port};
 use net::joining::applicant::token_file;
@@ -155,7 +156,8 @@ async fn check_supers(
     let invitation = read_invitation(&token_file(&config.data_dir), &config.cluster_id).unwrap_or_default();
     let ask = async |to: &PeerAddress| {
         let port = free_port().unwrap_or(0);
-        let mut client = SetupClient::connect(key, known, to, port).await?;
+        let from = LocalEndpoint { address: config.connect_from, port };
+        let mut client = SetupClient::connect_from(key, known, to, from).await?;
         if client.key == key.id() {
             return Ok(None);
         }

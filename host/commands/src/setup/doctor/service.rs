@@ -6,6 +6,7 @@ use follower::health::{HealthFailure, HealthRunner};
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::{CheckOutcome, HostReason};
+use net::connect::LocalEndpoint;
 use net::dial::host_port;
 use net::joining::client::{SetupClient, SetupError};
 use net::keys::NodeKey;
@@ -39,10 +40,11 @@ pub(super) async fn ask_supers(
     known: &KnownPeers,
     supers: &[PeerAddress],
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let (mut findings, from) = (Vec::new(), LocalEndpoint { address: config.connect_from, port: 0 });
     for to in supers {
-        let asked =
-            async { SetupClient::connect(key, known, to, 0).await?.check_service(config.service.as_ref()).await };
+        let asked = async {
+            SetupClient::connect_from(key, known, to, from).await?.check_service(config.service.as_ref()).await
+        };
         let (address, answer) = (host_port(to), asked.await);
         let (finding, is_final) = match answer {
             Ok(answer)
