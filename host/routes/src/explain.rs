@@ -24,6 +24,7 @@ use api::view::{
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
+use kernel::checks::service::text_with_address;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::policies::decide::Slot;
@@ -110,8 +111,8 @@ pub fn explain(
     node: NodeId,
     round: Option<RoundId>,
     outlook: &Outlook,
-    warnings: &EarlyWarnings,
-    refused: &RefusedMembers,
+    (warnings, refused): (&EarlyWarnings, &RefusedMembers),
+    shows_addresses: bool,
 ) -> Result<Explanation, ExplainError> {
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
@@ -127,11 +128,11 @@ pub fn explain(
     let ban_policy = part(Slot::Ban, stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason)))?;
     let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
     let check_policy = part(Slot::Check, Some(0))?;
-    let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref())?;
+    let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
     let (latest, latest_checks) = if stored.round == settled {
         (stored.grounds.as_ref().and_then(Observation::of), checks.clone())
     } else {
-        read_latest(cluster, store, &member, settled)?
+        read_latest(cluster, store, &member, settled, shows_addresses)?
     };
     let background = cluster.read_state(|state| Background {
         exceptions: stored.exceptions.clone(),
@@ -153,6 +154,10 @@ pub fn explain(
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
         let views = |moves: &[Move]| moves.iter().map(|moved| MoveView::of(moved, state)).collect();
+        let in_pool =
+            (state.check_mode() != CheckMode::Off).then(|| state.pool().iter().any(|entry| *entry.node == node));
+        let endpoint = member.profile.endpoint().filter(|_| in_pool.is_some_and(|in_pool| in_pool || shows_addresses));
+        let pool_return = member.profile.pool_return_round().filter(|round| in_pool == Some(false) && *round > settled);
         Explanation {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
@@ -183,8 +188,9 @@ pub fn explain(
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
                 refused: refused.limit(&node, state),
                 checks: latest_checks,
-                in_pool: (state.check_mode() != CheckMode::Off)
-                    .then(|| state.pool().iter().any(|entry| *entry.node == node)),
+                in_pool,
+                endpoint: endpoint.map(|endpoint| endpoint.to_string()),
+                pool_return_round: pool_return.map(|round| round.0),
                 ..situation_of((&node, &member), settled, outlook, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
@@ -207,13 +213,17 @@ fn read_latest(
     store: &Store,
     member: &Member,
     settled: RoundId,
+    shows_addresses: bool,
 ) -> Result<(Option<Observation>, Option<MemberChecks>), StoreError> {
     // The settlement of a large cluster takes long to read, and would add nothing here.
     if member.hot.presence != Presence::Down && cluster.read_state(State::check_mode) == CheckMode::Off {
         return Ok((member.has_answered().then_some(Observation::Up), None));
     }
     let grounds = read_member_grounds(cluster, store, member, settled)?;
-    Ok((grounds.as_ref().and_then(Observation::of), member_checks(cluster, store, settled, grounds.as_ref())?))
+    Ok((
+        grounds.as_ref().and_then(Observation::of),
+        member_checks(cluster, store, settled, grounds.as_ref(), shows_addresses)?,
+    ))
 }
 
 fn policy_part(
@@ -244,6 +254,7 @@ fn member_checks(
     store: &Store,
     round: RoundId,
     grounds: Option<&Grounds>,
+    shows_addresses: bool,
 ) -> Result<Option<MemberChecks>, StoreError> {
     let Some(Grounds { checks: Some(checks), sightings, .. }) = grounds else { return Ok(None) };
     let reasons = reasons_of(store, checks.policy)?;
@@ -254,6 +265,11 @@ fn member_checks(
     // The record of a ban has the texts itself, because it can outlive the component's description.
     for (check, text) in view.supers.iter_mut().zip(&checks.texts) {
         check.text = non_empty(text);
+    }
+    for (seat, ip) in checks.addresses.iter().flatten().filter(|_| shows_addresses) {
+        if let Some(check) = view.supers.iter_mut().find(|check| check.seat == Some(seat.0)) {
+            check.text = Some(text_with_address(check.text.as_deref().unwrap_or_default(), Some(*ip)));
+        }
     }
     Ok(Some(view))
 }
@@ -309,6 +325,8 @@ fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &
         payout_address: member.payout_address().map(|address| address.as_str().into()),
         former_keys: FormerKey::all_of(member),
         in_pool: None,
+        endpoint: None,
+        pool_return_round: None,
         checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
         objection: member.objection().map(|objection| objection.status().name().into()),

@@ -176,6 +176,11 @@ pub struct Situation {
     pub former_keys: Vec<FormerKey>,
     /// Whether its endpoint is in the pool; null if checks are off.
     pub in_pool: Option<bool>,
+    /// Its endpoint as `host:port` with the prefix of paths; null if it has none, if checks are off, or if it is not in the
+    /// pool and addresses are hidden.
+    pub endpoint: Option<String>,
+    /// The round until which it must keep passing to return to the pool after repeated wrong replies; otherwise null.
+    pub pool_return_round: Option<u64>,
     /// Its checks in the last settled round; null if there were none.
     pub checks: Option<MemberChecks>,
     /// The active or next maintenance window; null if there is none.

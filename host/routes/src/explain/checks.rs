@@ -40,13 +40,13 @@ pub(super) fn now(now: &Situation, standing: Standing, explained_round: u64) -> 
     let Some(in_pool) = now.in_pool else { return Vec::new() };
     let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
     let pool = match (in_pool, outcome) {
-        (true, Some(Failed)) if now.suspect_rounds > 0 => {
-            "Its service stays in the pool, because suspect rounds do not change the pool."
+        (true, Some(Failed)) => {
+            "Its service stays in the pool, because the last pool stays while the services fail together."
         }
         (true, _) => "Its service is in the pool.",
-        (false, Some(Passed)) if !standing.is_excluded() => {
-            "Its service is not in the pool. That needs a trusted round in which it passes at its published endpoint, \
-             and no maintenance."
+        (false, Some(Passed)) if !standing.is_excluded() && now.pool_return_round.is_none() => {
+            "Its service is not in the pool. That needs a round in which it passes and answers a ping, after the last \
+             change of its endpoint, and no maintenance."
         }
         (false, _) => "Its service is not in the pool.",
     };
@@ -56,6 +56,10 @@ pub(super) fn now(now: &Situation, standing: Standing, explained_round: u64) -> 
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
     text.push(pool.to_string());
+    text.extend(now.pool_return_round.map(|round| {
+        format!("Its replies were wrong several times, so it returns only if it keeps passing until round {round}.")
+    }));
+    text.extend(now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}.")));
     if let Some(checks) = now.checks.as_ref().filter(|checks| checks.round != explained_round) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
@@ -76,7 +80,7 @@ fn results(checks: &MemberChecks, has_common_cause: bool) -> Vec<String> {
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
     let consequence = match outcome_of(&checks.outcome) {
         Passed if has_failure => Some("One passed check is enough."),
-        Unknown if has_failure => Some("The failure does not count, because the other check might have passed."),
+        Unknown if has_failure => Some("The failure gives no strike, because the other check might have passed."),
         Failed if has_common_cause => Some(
             "The failure gives no strike, because its cause may be a common one: an origin that has stopped or changed, \
              or a super's clock, network or certificate authorities. It will count if it outlasts that cause, if an \

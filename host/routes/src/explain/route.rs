@@ -7,6 +7,7 @@ use api::view::current_key;
 use api::view::explanation::Explanation;
 use axum::extract::State;
 use kernel::{NodeId, RoundId};
+use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
 use serde::Deserialize;
@@ -45,6 +46,7 @@ pub struct ExplainQuery {
     responses((status = 200, body = Explanation)))]
 pub async fn explain(
     State(app): State<App>,
+    caller: Caller,
     PathParam(node): PathParam<NodeId>,
     QueryParams(query): QueryParams<ExplainQuery>,
 ) -> Result<ReadResponse<Explanation>, Problem> {
@@ -53,10 +55,11 @@ pub async fn explain(
     let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
     let warnings = Arc::clone(&part.warnings.borrow());
     let refused = part.alerts.refused_members().clone();
+    let (round, shows_addresses) = (query.round.map(RoundId), app.shows_addresses(caller));
     let work = move || {
         let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        match crate::explain::explain(&group, &store, node, query.round.map(RoundId), &outlook, &warnings, &refused) {
+        match crate::explain::explain(&group, &store, node, round, &outlook, (&warnings, &refused), shows_addresses) {
             Ok(body) => Ok(ReadResponse { freshness, applied, body }),
             Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
                 Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))

@@ -128,16 +128,8 @@ impl Run {
         let projection = Projection::gather(state, |other, _| other == node);
         let outlooks = projection.map(|projection| projection.run(&self.cluster.policy, || rounds.next().is_some()));
         let outlook = outlooks.and_then(|mut outlooks| outlooks.remove(node)).unwrap_or_default();
-        explain(
-            state,
-            &self.store,
-            *node,
-            Some(state.meta.settled),
-            &outlook,
-            warnings,
-            &supernode::refused_members::RefusedMembers::default(),
-        )
-        .unwrap()
+        let refused = supernode::refused_members::RefusedMembers::default();
+        explain(state, &self.store, *node, Some(state.meta.settled), &outlook, (warnings, &refused), true).unwrap()
     }
 
     /// The sentences, after a line that identifies the case.

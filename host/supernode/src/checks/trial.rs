@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use kernel::NodeId;
 use kernel::checks::exchange::{Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
-use kernel::checks::service::{Endpoint, Service};
+use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
 use kernel::policies::decide::Slot;
+use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
 use probe::{Exchange, Prober};
 use tokio::sync::Semaphore;
@@ -77,12 +77,14 @@ impl Trials {
             Ok(endpoint) => (format!("{}://{endpoint}", trial.transport.name()), self.run(trial, endpoint).await),
             Err(verdict) => (String::new(), Err(verdict)),
         };
-        let result = result.unwrap_or_else(CheckResult::from);
-        let line = write_line(check_line(self.name.clone(), result, &reasons));
+        let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));
+        let mut line = check_line(self.name.clone(), result, &reasons);
+        line.text = text_with_address(&line.text, resolved);
+        let line = write_line(line);
         Ok(pb::CheckServiceAnswer { mode, endpoint: url, result: Some(line), reason: result.verdict.reason.into() })
     }
 
-    async fn run(&self, trial: Trial, endpoint: Endpoint) -> Result<CheckResult, Verdict> {
+    async fn run(&self, trial: Trial, endpoint: Endpoint) -> Result<(CheckResult, Option<Ip>), Verdict> {
         let parts = &self.checker.inner.parts;
         if parts.group.stamp().off_ms.is_some() {
             return Err(HostReason::WrongClock.into());
@@ -105,13 +107,19 @@ struct Trial {
 }
 
 impl Trial {
-    async fn run(self, prober: Prober, filter: Filter, endpoint: Endpoint) -> Result<CheckResult, Verdict> {
+    /// The result, and the address that was tried if the endpoint is a name.
+    async fn run(
+        self,
+        prober: Prober,
+        filter: Filter,
+        endpoint: Endpoint,
+    ) -> Result<(CheckResult, Option<Ip>), Verdict> {
         let component = self.component.ok_or(HostReason::NotPrepared)?;
         let (preparing, filter, mut seed) = (component.clone(), with_own_addresses(filter), Seed::default());
         getrandom::fill(&mut seed).map_err(busy)?;
         let requests = spawn_blocking(move || preparing.prepare(&[seed])).await.map_err(busy)?;
         let request = requests.ok().and_then(|mut requests| requests.pop()).ok_or(HostReason::Fault)?;
-        let Exchange { reply, duration_us, .. } =
+        let Exchange { reply, duration_us, address } =
             prober.exchange(self.transport, &endpoint, Some(&filter), seed, &request, self.timeout).await;
         let verdict = match reply {
             Ok(reply) => {
@@ -120,7 +128,8 @@ impl Trial {
             }
             Err(verdict) => verdict,
         };
-        Ok(CheckResult { verdict, duration_us })
+        let resolved = address.filter(|_| matches!(endpoint.host, Host::Name(_))).map(|address| address.ip().into());
+        Ok((CheckResult { verdict, duration_us }, resolved))
     }
 }
 
