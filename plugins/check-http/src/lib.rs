@@ -29,6 +29,9 @@ use sha2::{Digest, Sha256};
 /// How far a time may lie in the future, because the origin's clock differs from the super's. Without a bound, a time
 /// far ahead would never become stale.
 const MAX_AHEAD: Limit = Limit { us: 300_000_000 };
+/// A time that is ahead by up to this many seconds gives no strike. The origin writes it, and the super compares it, so
+/// one of their clocks or time zones is the likely cause.
+const CLOCK_ERROR_S: i64 = 86_400;
 /// How much of a body the host reads if it must be a single number.
 const NUMBER_BYTES: u32 = 256;
 /// How much of a body is searched for a time.
@@ -193,7 +196,8 @@ fn judge_age(time: i64, reply: &Reply, limit: Limit) -> Verdict {
     // The age counts from the request, so that a slow reply does not look older.
     let age = ((reply.sent_us / 1_000_000) as i64).saturating_sub(time);
     if age < -MAX_AHEAD.us / 1_000_000 {
-        return Verdict::failed(Why::Ahead).value(age.saturating_neg());
+        let verdict = if age < -CLOCK_ERROR_S { Verdict::failed(Why::Ahead) } else { Verdict::unknown(Why::Ahead) };
+        return verdict.value(age.saturating_neg());
     }
     Verdict::passed_if(age <= limit.us / 1_000_000, Why::Age).value(age.max(0))
 }

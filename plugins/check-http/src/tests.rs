@@ -1,4 +1,4 @@
-use pingward_sdk::check::Outcome::{Failed, Passed};
+use pingward_sdk::check::Outcome::{Failed, Passed, Unknown};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -139,7 +139,8 @@ fn a_time_must_be_neither_too_old_nor_in_the_future() {
         assert_eq!(judge(21_600), (Passed, AGE, 21_600));
         assert_eq!(judge(21_601), (Failed, AGE, 21_601));
         assert_eq!(judge(-300), (Passed, AGE, 0));
-        assert_eq!(judge(-301), (Failed, "the time is {seconds} in the future, limit 5 min", 301));
+        let ahead = "the time is {seconds} in the future, limit 5 min";
+        assert_eq!([judge(-301), judge(-86_401)], [(Unknown, ahead, 301), (Failed, ahead, 86_401)]);
     }
 }
 
@@ -268,7 +269,7 @@ proptest! {
             let trial = trial(config);
             let (outcome, reason, _) = trial.judge(&reply);
             prop_assert!(!reason.is_empty());
-            prop_assert!(outcome == Failed || (outcome == Passed && status / 100 == 2));
+            prop_assert!(outcome == Failed || status / 100 == 2 && (outcome == Passed || reason.contains("future")));
         }
     }
 }
