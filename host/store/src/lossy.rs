@@ -215,7 +215,7 @@ fn apply_partially(bytes: &mut Vec<u8>, pending: Pending, draw: &mut impl FnMut(
     match pending {
         Pending::Len(len) => {
             if draw(2) == 0 {
-                bytes.resize(len as usize, 0);
+                set_len(bytes, len as usize);
             }
         }
         Pending::Bytes(offset, data) => {
@@ -230,10 +230,16 @@ fn apply_partially(bytes: &mut Vec<u8>, pending: Pending, draw: &mut impl FnMut(
     }
 }
 
+/// `Vec::resize` writes single bytes in a build without optimisation, which would take much of the tests' time.
+fn set_len(bytes: &mut Vec<u8>, len: usize) {
+    bytes.truncate(len);
+    bytes.extend_from_slice(&vec![0; len - bytes.len()]);
+}
+
 fn put(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
     let end = offset + data.len();
     if bytes.len() < end {
-        bytes.resize(end, 0);
+        set_len(bytes, end);
     }
     if let Some(to) = bytes.get_mut(offset..end) {
         to.copy_from_slice(data);
@@ -264,7 +270,7 @@ impl StorageBackend for Mount {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.change(|inner, _| {
-            inner.current.resize(len as usize, 0);
+            set_len(&mut inner.current, len as usize);
             inner.pending.push(Pending::Len(len));
             self.lossy.power.release(inner.blocks.split_off(&len.div_ceil(BLOCK)).len());
         })
@@ -278,7 +284,7 @@ impl StorageBackend for Mount {
                 // Copy only the changes: copying the whole disk at each sync would take most of a simulation's time.
                 for pending in std::mem::take(&mut inner.pending) {
                     match pending {
-                        Pending::Len(len) => inner.synced.resize(len as usize, 0),
+                        Pending::Len(len) => set_len(&mut inner.synced, len as usize),
                         Pending::Bytes(offset, data) => put(&mut inner.synced, offset as usize, &data),
                     }
                 }

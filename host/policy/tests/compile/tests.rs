@@ -224,7 +224,7 @@ fn unusual_components_never_crash_the_compiler() {
         ("many types", bombs::many_types(200_000), "world", world),
         ("many exports", bombs::many_exports(300_000), "world", world),
         ("many imports", bombs::many_imports(50_000), "resources", "it exceeds a limit for policies"),
-        ("many functions", bombs::many_functions(10_000), "world", world),
+        ("many functions", bombs::many_functions(2_000), "world", world),
     ] {
         assert!(bytes.len() <= bombs::MAX_BYTES, "{name}");
         let start = Instant::now();

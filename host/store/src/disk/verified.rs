@@ -56,9 +56,9 @@ pub(super) struct Verified {
 impl Verified {
     /// Reads the whole disk.
     pub(super) fn new(disk: Box<dyn StorageBackend>, status: Arc<FileStatus>) -> io::Result<Self> {
-        let (len, mut checksums, mut piece) = (disk.len()?, Vec::new(), Vec::new());
+        let (len, mut checksums, mut piece) = (disk.len()?, Vec::new(), vec![0; SCAN_BYTES]);
         for offset in (0..len).step_by(SCAN_BYTES) {
-            piece.resize(usize::try_from(len - offset).unwrap_or(SCAN_BYTES).min(SCAN_BYTES), 0);
+            piece.truncate(usize::try_from(len - offset).unwrap_or(SCAN_BYTES));
             disk.read(offset, &mut piece)?;
             checksums.extend(piece.chunks(PAGE_BYTES).map(crc32fast::hash));
         }

@@ -72,7 +72,7 @@ fn check_failure_at_every_operation(failure: Failure, seed: u64) {
 
 #[test]
 fn a_power_cut_leaves_the_state_after_a_committed_batch() {
-    for seed in 0..3 {
+    for seed in 0..if std::env::var_os("ALL_SEEDS").is_some() { 3 } else { 1 } {
         check_failure_at_every_operation(Failure::PowerCut, seed);
     }
 }

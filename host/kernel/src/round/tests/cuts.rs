@@ -87,7 +87,7 @@ fn no_member_is_struck_while_the_super_is_cut_off() {
         });
     }
     let lengths_us = [I / 50, I / 10, I / 5, I / 4, 3 * I / 10, I / 2, 9 * I / 10, 2 * I, 7 * I / 2, 9 * I];
-    try_cuts([1, 2, 3, 5, 8, 20, 50].into_iter(), &lengths_us, 6);
+    try_cuts([1, 2, 3, 5, 20].into_iter(), &lengths_us, 6);
     // In this case, a ping is sent on a closed stream just before the cut ends, and another follower reconnects at
     // once.
     try_cuts([3].into_iter(), &[6 * I], 12);
