@@ -158,6 +158,8 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         | HostReason::NotPrepared
         | HostReason::WrongClock
         | HostReason::NoAuthorities
+        | HostReason::Inconclusive
+        | HostReason::TimeJumped
         | HostReason::Replaced => "this is the super's trouble and causes no strike; tell the operator if it lasts",
     }
 }
