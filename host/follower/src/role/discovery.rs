@@ -1,4 +1,4 @@
-//! Looks for supers that have moved.
+//! Looks for supers that have moved, or that have a place for this follower.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -59,7 +59,7 @@ async fn wait_for_search(
     waits: impl Fn() -> Waits,
 ) -> bool {
     loop {
-        let Ok(was_urgent) = view.wait_for(|view| view.failed.is_some()).await.map(|view| is_urgent(&view)) else {
+        let Ok(was_urgent) = view.wait_for(needs_search).await.map(|view| is_urgent(&view)) else {
             return false;
         };
         let limit = if was_urgent { waits().search().min(MAX_SEARCH_DELAY) } else { MAX_SEARCH_DELAY };
@@ -69,7 +69,7 @@ async fn wait_for_search(
         let has_become_urgent = async { view.wait_for(|view| !was_urgent && is_urgent(view)).await.is_ok() };
         match timeout(wait, has_become_urgent).await {
             Ok(false) => return false,
-            Err(_) if view.borrow().failed.is_some() => {
+            Err(_) if needs_search(&view.borrow()) => {
                 *searches_in_a_row = searches_in_a_row.saturating_add(1);
                 return true;
             }
@@ -78,11 +78,17 @@ async fn wait_for_search(
     }
 }
 
-/// Whether the follower may get strikes until it finds a super. A super that stalls has not moved, and each search
-/// would add to its load.
+/// Only a welcome or a directory names the other supers, so a follower that a full super refuses may know none.
+fn needs_search(view: &FollowerView) -> bool {
+    let is_busy = view.refused.as_ref().is_some_and(|last| matches!(last.refusal, HelloRejection::Busy { .. }));
+    view.failed.is_some() || is_busy && !view.is_attached()
+}
+
+/// Whether the follower may get strikes until it finds a super. A super that stalls or is busy has not moved, and each
+/// search would add to its load.
 fn is_urgent(view: &FollowerView) -> bool {
     let is_banned = view.refused.as_ref().is_some_and(|last| matches!(last.refusal, HelloRejection::Banned { .. }));
-    !view.is_attached() && !is_banned && !view.is_stalled
+    view.failed.is_some() && !view.is_attached() && !is_banned && !view.is_stalled
 }
 
 /// Fetches the directory from the first attached super that answers. If none does, asks all sources, because some may
