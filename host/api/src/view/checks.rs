@@ -90,7 +90,7 @@ pub struct MemberChecks {
     /// `passed` if it passed the check of any super, `failed` if it failed all, and otherwise `unknown`.
     pub outcome: Cow<'static, str>,
     /// Whether an enforced failure did not count, because the checks next to it did not show that only this service was
-    /// broken. Null on a follower.
+    /// broken, or no super tried the address family in which it was listed. Null on a follower.
     pub excused: Option<bool>,
     /// The check of each super that the member was connected to.
     pub supers: Vec<CheckView>,

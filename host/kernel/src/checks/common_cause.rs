@@ -33,7 +33,7 @@ const EQUAL_DIVISOR: usize = 10;
 /// Longest time in which a member may catch up after the cause has ended, ms.
 const MAX_CATCH_UP_MS: u64 = 24 * 3_600_000;
 /// Longest time after a member's first failure in which it is excused, or excuses others, ms.
-const MAX_EXCUSE_MS: u64 = 7 * MAX_CATCH_UP_MS;
+pub(super) const MAX_EXCUSE_MS: u64 = 7 * MAX_CATCH_UP_MS;
 /// The end of an excuse whose cause still shows.
 const OPEN_END: RoundId = RoundId(u64::MAX);
 

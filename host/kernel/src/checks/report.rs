@@ -9,6 +9,9 @@
 //! members. So an enforced failure is *excused* if no super [confirms](super::walk) it. The member's presence is then
 //! unknown: it gets no strike, but it is not up either, and it leaves the pool.
 //!
+//! A failure is also excused if no super tried the address family in which the service was last listed. A machine with
+//! two families does not choose which supers it reaches: the one that it reached by IPv4 may be down.
+//!
 //! [`audit`](crate::replay::audit) repeats the merge of old rounds, so a change of its results needs a new feature level.
 
 use alloc::sync::Arc;
@@ -18,7 +21,9 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;
+use super::common_cause::MAX_EXCUSE_MS;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use super::service::ServiceData;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::merge::bit;
@@ -288,6 +293,17 @@ impl CheckReport {
         self.seats.iter().filter_map(move |(seat, columns)| Some((*seat, columns.address(at)?)))
     }
 
+    /// Whether the member at a position was checked only in another address family than that of its last listing.
+    fn misses_listed_family(&self, at: usize, data: &ServiceData, state: &State) -> bool {
+        let is_recent = |(_, left): &(Ip, RoundId)| {
+            state.meta.settled.since(*left).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
+        };
+        let former = data.former_listing.filter(is_recent).map(|(ip, _)| ip);
+        let Some(listed) = data.listing.map_or(former, |listing| listing.ip) else { return false };
+        let is_other = |tried: Ip| matches!(tried, Ip::V6(_)) != matches!(listed, Ip::V6(_));
+        data.approved.is_none() && self.by_seat(at).all(|(seat, _)| self.address_of(seat, at).is_some_and(is_other))
+    }
+
     /// One bit for each seat whose check of the member at a position has this outcome, and is not excused.
     pub(crate) fn seats_with(&self, outcome: CheckOutcome, at: usize) -> u8 {
         let seats = self.by_seat(at).filter(|(_, result)| result.verdict.outcome == outcome && !self.excused.get(at));
@@ -334,8 +350,8 @@ impl CheckReport {
 }
 
 impl Report {
-    /// Excuses the failures of a trusted round that no super confirms. The arguments are those of [`CheckReport::merge`].
-    /// Returns whether there are any.
+    /// Excuses the failures of a trusted round that no super confirms, or that miss the listed address family. The
+    /// arguments are those of [`CheckReport::merge`]. Returns whether there are any.
     pub(crate) fn excuse_failures(
         &mut self,
         state: &State,
@@ -354,7 +370,8 @@ impl Report {
             // The end of an outage also hits members that have recovered during it, unseen and without excuses left.
             let data = member.profile.service.as_ref();
             let has_excuse = data.is_some_and(|data| data.failed_rounds < EXCUSED_ROUNDS || state.meta.suspect);
-            if has_excuse && !partials.iter().any(confirms) {
+            let misses_family = data.is_some_and(|data| checks.misses_listed_family(at, data, state));
+            if misses_family || has_excuse && !partials.iter().any(confirms) {
                 (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK);
                 checks.excused.set(at);
             }

@@ -210,11 +210,14 @@ pub struct ServiceData {
     /// `None` if it has passed since, and below feature level 6.
     #[n(5)]
     pub failure: Option<super::common_cause::Failure>,
-    /// Its place in the pool. Always `None` below feature level 6, as is the next field.
+    /// Its place in the pool. Always `None` below feature level 6, as are the next fields.
     #[n(6)]
     pub listing: Option<Listing>,
     #[n(7)]
     pub relapses: Option<Relapses>,
+    /// The address at which its declared service was listed, and the last settled round when it left the pool.
+    #[n(8)]
+    pub former_listing: Option<(Ip, RoundId)>,
 }
 
 impl Profile {
@@ -275,6 +278,8 @@ impl Profile {
     pub(super) fn set_listing(&mut self, settled: RoundId, listing: Option<Listing>, relapses: Option<Relapses>) {
         let before = self.endpoint();
         if let Some(data) = &mut self.service {
+            let ended = data.listing.and_then(|listing| Some((listing.ip?, settled)));
+            data.former_listing = ended.or(data.former_listing).filter(|_| listing.is_none());
             (data.listing, data.relapses) = (listing, relapses);
         }
         if self.endpoint() != before

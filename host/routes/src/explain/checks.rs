@@ -88,7 +88,7 @@ fn results(checks: &MemberChecks, has_common_cause: bool) -> Vec<String> {
         ),
         Failed if checks.excused == Some(true) => Some(
             "The failure gives no strike yet, because the checks next to it did not show that only this service was \
-             broken. Further failures will count.",
+             broken, or no super tried the address family in which it was listed. Further failures can count.",
         ),
         Failed if !is_enforced(Some(checks)) => Some(
             "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \

@@ -19,7 +19,7 @@ fn cluster(members: &str, level: FeatureLevel) -> World {
     world
 }
 
-fn change_meta(world: &mut World, change: impl FnOnce(&mut crate::Meta)) {
+pub(super) fn change_meta(world: &mut World, change: impl FnOnce(&mut crate::Meta)) {
     change(&mut world.state.meta);
     let row = world.state.meta_row();
     world.restore([row]);

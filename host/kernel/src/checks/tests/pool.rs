@@ -120,6 +120,22 @@ fn a_member_is_listed_at_an_address_that_passes() {
 }
 
 #[test]
+fn a_failure_in_the_other_address_family_alone_gives_no_strike_for_a_week() {
+    let mut world = World::with_pool("enforce", "ABC");
+    let presence_after = |world: &mut World, seats: [&str; 2]| {
+        world.check_by(&seats);
+        assert_eq!(world.pooled(), "BC");
+        world.state.members[&node("A")].hot.presence
+    };
+    for _ in 0..5 {
+        assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Unknown);
+    }
+    assert_eq!(presence_after(&mut world, ["fpp", "fpp"]), Presence::Down);
+    common_causes::change_meta(&mut world, |meta| meta.settings.interval_ms = 2 * 86_400_000);
+    assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Down);
+}
+
+#[test]
 fn a_report_names_the_addresses_of_failures_and_of_passes_elsewhere() {
     let world = World::with_pool("enforce", "ABCD");
     let (mut targets, mut results) = (Targets::of(&world.state, &world.state.queue), CheckColumns::unchecked(4));
