@@ -15,7 +15,8 @@ const REPEAT_BP: u64 = 500;
 
 impl World {
     pub(crate) fn run_payouts(&mut self) {
-        if self.random.chance_bp(ADDRESS_BP) {
+        // Each request is slow with the real store, and proves little without faults.
+        if self.now_us < self.plan.faults_end_us && self.random.chance_bp(ADDRESS_BP) {
             let at = self.random.index(self.followers.len());
             self.request_address(at);
         }

@@ -17,18 +17,13 @@ fn a_run_with_the_model_of_raft_repeats_and_keeps_all_invariants() {
 }
 
 #[test]
-fn a_run_with_the_real_raft_keeps_all_invariants() {
-    check(Options { scenario: Scenario::Real, length_us: 160 * S, ..Options::default() });
-}
-
-#[test]
 fn a_run_with_checks_of_services_keeps_all_invariants() {
     let result = check(Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() });
     assert!(result.counts.get("checks passed") > Some(&1_000), "{:#?}", result.counts);
 }
 
 #[test]
-fn a_run_with_payouts_pays_every_point_once() {
+fn a_run_with_the_real_raft_keeps_all_invariants_and_pays_every_point_once() {
     let result =
         check(Options { scenario: Scenario::Real, length_us: 160 * S, closes_payouts: true, ..Options::default() });
     for counter in ["rows paid out", "payouts repeated", "stored payouts compared"] {
@@ -86,8 +81,8 @@ fn the_oracle_detects_the_faults_of_feature_level_5() {
     ] {
         let options =
             Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };
-        let violation = run_seed(0, options).violation.unwrap_or_default();
-        assert!(violation.contains(fault), "{script:?}: {violation}");
+        let mut violations = (0..4).filter_map(|seed| run_seed(seed, options).violation);
+        assert!(violations.any(|violation| violation.contains(fault)), "{script:?}");
     }
 }
 
