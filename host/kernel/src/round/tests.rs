@@ -413,7 +413,7 @@ impl Sim {
 mod cuts;
 use cuts::Cut;
 
-/// Number of random clusters for each test. `.ci/run simulations` sets the variable.
+/// Number of random clusters for each test. `.ci/run clusters` sets the variable.
 fn seeds() -> u32 {
     if std::env::var_os("ALL_SEEDS").is_some() { 40 } else { 4 }
 }
