@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use api::directory::Directory;
 use api::problem::Code;
-use api::view::{HistoryReach, ServiceView, Status};
+use api::view::{HistoryReach, OwnStatus, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
-use kernel::{NodeId, ProtocolVersion};
+use kernel::{NodeId, ProtocolVersion, Standing};
 use net::connect::LocalEndpoint;
 use net::connect::resolve;
 use net::dial::{free_port, host_port};
@@ -112,8 +112,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         Ok(_) => Finding::ok("node", "it is running and ready"),
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
-    let warning = status.own.as_ref().and_then(|own| own.warning.clone());
-    findings.extend(warning.map(|warning| Finding::warning("member", warning, "`pingward explain` has the details")));
+    findings.extend(status.own.as_ref().and_then(judge_member));
     // A super checks the service of the config on request, but in rounds the one that the node declares.
     if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
         let detail = "the running node declares another service than its config";
@@ -130,6 +129,17 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("version", detail, "restart the node to complete its upgrade"));
     }
     Some(findings)
+}
+
+/// Reports why a running follower earns nothing, or what threatens its pay.
+fn judge_member(own: &OwnStatus) -> Option<Finding> {
+    const HINT: &str = "`pingward explain` has the details";
+    let standing = own.standing.as_deref().and_then(Standing::parse);
+    match (standing.filter(|standing| !standing.is_paid()), &own.reason) {
+        (Some(standing), Some(reason)) => Some(Finding::problem("member", format!("it is {standing}: {reason}"), HINT)),
+        (Some(standing), None) => Some(Finding::problem("member", format!("it is {standing}"), HINT)),
+        (None, _) => own.warning.as_ref().map(|warning| Finding::warning("member", warning, HINT)),
+    }
 }
 
 async fn current_supers(api: &ApiClient) -> Option<Vec<PeerAddress>> {
@@ -371,6 +381,18 @@ mod tests {
         KnownPeers::open(&config.data_dir).unwrap().set_retired(key.id());
         let first = check(&config).await.unwrap().remove(0);
         assert!(first.verdict == Verdict::Problem && first.detail.contains("retired"), "{first:?}");
+    }
+
+    #[test]
+    fn a_suspended_member_is_a_problem_with_its_reason() {
+        let own = |standing: &'static str| OwnStatus {
+            standing: Some(standing.into()),
+            reason: Some("far behind".into()),
+            ..OwnStatus::default()
+        };
+        let finding = judge_member(&own("suspended")).unwrap();
+        assert_eq!((finding.verdict, &*finding.detail), (Verdict::Problem, "it is suspended: far behind"));
+        assert!(judge_member(&own("good")).is_none());
     }
 
     #[test]
