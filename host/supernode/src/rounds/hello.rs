@@ -45,7 +45,8 @@ impl Supernode {
             HelloAnswer::Wait => self.queue_hello(attach),
             HelloAnswer::Full(refusal) => match self.take_spare_stream(&attach) {
                 Some(displaced) => {
-                    self.excuse_in_open_walks(&displaced);
+                    // Its other super may have failed since the last round.
+                    self.excuse_until_retry(displaced, &refusal);
                     self.close(&displaced, Some(refusal));
                     self.answer_hello(attach, is_current);
                 }
@@ -110,8 +111,12 @@ impl Supernode {
         })
     }
 
-    fn excuse_in_open_walks(&mut self, node: &NodeId) {
-        self.walks.iter_mut().for_each(|open_walk| open_walk.walk.excuse_member(node));
+    fn excuse_until_retry(&mut self, node: NodeId, refusal: &HelloRejection) {
+        let excused_us = refusal.excused_ms(self.timing.interval_us / 1_000).saturating_mul(1_000);
+        if excused_us > 0 && self.group.read(|state| state.queue.binary_search(&node).is_ok()) {
+            self.excused.insert(node, self.now_us().saturating_add(excused_us));
+            self.walks.iter_mut().for_each(|open_walk| open_walk.walk.excuse_member(&node));
+        }
     }
 
     /// Records that a limit leaves a node without a place.
@@ -218,12 +223,9 @@ impl Supernode {
         if let HelloRejection::Full { what, .. } = &refusal {
             self.note_refused(&attach, what);
         }
-        let excused_us = refusal.excused_ms(self.timing.interval_us / 1_000).saturating_mul(1_000);
         // The member's other super can judge it. An excuse here would hide its misses there.
-        let needs_excuse = excused_us > 0 && attach.hello.intent != Intent::Additional;
-        if needs_excuse && self.group.read(|state| state.queue.binary_search(&attach.node).is_ok()) {
-            self.excused.insert(attach.node, self.now_us().saturating_add(excused_us));
-            self.excuse_in_open_walks(&attach.node);
+        if attach.hello.intent != Intent::Additional {
+            self.excuse_until_retry(attach.node, &refusal);
         }
         let _gone = attach.answer.send(Err(self.load().refusal_message(refusal)));
     }

@@ -46,6 +46,14 @@ impl Process {
         ToFollower::Welcome(self.state.welcome(self.load().spread_ms(&self.state), wall_ms, None))
     }
 
+    fn excuse_until_retry(&mut self, node: NodeId, refusal: &HelloRejection, now_us: Micros) {
+        let excused_us = refusal.excused_ms(self.state.meta.settings.interval_ms) * MS;
+        if excused_us > 0 && self.state.queue.binary_search(&node).is_ok() {
+            self.excused.insert(node, now_us + excused_us);
+            self.walks.iter_mut().for_each(|active| active.walk.excuse_member(&node));
+        }
+    }
+
     /// The follower that must give its place at the super `own` to a hello.
     fn spare_stream(&self, own: NodeId, node: &NodeId, intent: Intent) -> Option<NodeId> {
         let seat = self.seat(own).map(|row| row.seat).filter(|seat| self.state.may_displace(node, intent, *seat))?;
@@ -73,7 +81,7 @@ impl World {
                     return self.refuse(id, &pending, refusal);
                 };
                 let link = process.attached[&spare];
-                process.walks.iter_mut().for_each(|active| active.walk.excuse_member(&spare));
+                process.excuse_until_retry(spare, &refusal, now_us);
                 self.count("followers displaced");
                 self.detach(id, spare);
                 self.close(id, link, Some(refusal));
@@ -148,15 +156,12 @@ impl World {
 
     fn refuse(&mut self, id: Id, pending: &PendingHello, refusal: HelloRejection) {
         let (node, now_us) = (self.followers[pending.from].node, self.now_us);
-        let excused_us = refusal.excused_ms(self.interval_us / MS) * MS;
         let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         if let (HelloRejection::Busy { .. }, Some(active)) = (&refusal, process.walks.back_mut()) {
             active.walk.count_refusal();
         }
-        let needs_excuse = excused_us > 0 && pending.hello.intent != Intent::Additional;
-        if needs_excuse && process.state.queue.binary_search(&node).is_ok() {
-            process.excused.insert(node, now_us + excused_us);
-            process.walks.iter_mut().for_each(|active| active.walk.excuse_member(&node));
+        if pending.hello.intent != Intent::Additional {
+            process.excuse_until_retry(node, &refusal, now_us);
         }
         self.count("hellos refused");
         self.close(id, (pending.from, pending.stream), Some(refusal));
