@@ -73,6 +73,15 @@ fn full_supers_make_room_for_every_member() {
 }
 
 #[test]
+fn rare_cases_of_the_scripts_keep_all_invariants() {
+    // All listings move in one round; a member is displaced just after its other super has died.
+    for (script, seed) in [(Script::TwoFamilies, 21), (Script::FullSupers, 29)] {
+        let options = Options { scenario: Scenario::Scripted(script), ..Options::default() };
+        assert_eq!(run_seed(seed, options).violation, None, "{script:?}");
+    }
+}
+
+#[test]
 fn the_oracle_detects_the_faults_of_feature_level_5() {
     for (script, fault) in [
         (Script::BlindSupers, "failed and passed nowhere, but is listed"),

@@ -149,8 +149,9 @@ impl Finding {
         let is_same_endpoint = data.since < checks.base;
         if has_passed
             && is_present
-            && is_same_endpoint
-            && let Some(ip) = passed_address(&member.profile, checks, at)
+            // Any other change than a move of the listing ends the listing.
+            && (is_same_endpoint || data.listing.is_some())
+            && let Some(ip) = passed_address(&member.profile, checks, at, is_same_endpoint)
         {
             return Self::Passed(ip);
         }
@@ -171,8 +172,8 @@ impl Finding {
 
 /// Of the addresses at which a member passed, the one for its [`Listing`]. IPv4 comes first, because every client reaches
 /// it, and then the address that is published already.
-fn passed_address(profile: &Profile, checks: &CheckReport, at: usize) -> Option<Option<Ip>> {
-    let is_confirmed = checks.confirmed.get(at);
+fn passed_address(profile: &Profile, checks: &CheckReport, at: usize, is_same_endpoint: bool) -> Option<Option<Ip>> {
+    let is_confirmed = is_same_endpoint && checks.confirmed.get(at);
     if profile.approved_endpoint().is_some() {
         return is_confirmed.then_some(None);
     }
