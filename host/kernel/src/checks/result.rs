@@ -5,6 +5,7 @@ use alloc::string::{String, ToString};
 
 use minicbor::{Decode, Encode};
 
+use crate::FeatureLevel;
 use crate::policies::decide::presence;
 use crate::round::Presence;
 
@@ -86,6 +87,31 @@ impl Verdict {
             .replace("{number}", &value.to_string())
             .replace("{seconds}", &duration(value * 1_000_000))
             .replace("{micros}", &duration(value))
+    }
+
+    /// The verdict with a reason that all supers of a feature level know. They would take a newer one for the
+    /// component's, and merge differently.
+    pub(super) fn at_level(self, level: FeatureLevel) -> Self {
+        use HostReason::*;
+        let Some(reason) = HostReason::from_code(self.reason).filter(|_| level < FeatureLevel::SIX) else {
+            return self;
+        };
+        let earlier: [(&[HostReason], HostReason); 4] = [
+            (&[HeadersTooLong], NotHttp),
+            (&[NoSuchName], Unresolved),
+            (&[TlsUnsupported], Tls),
+            (
+                &[
+                    CertificateAlgorithm,
+                    CertificatePurpose,
+                    CertificateNoNames,
+                    CertificateInvalid,
+                    CertificateSignature,
+                ],
+                CertificateUntrusted,
+            ),
+        ];
+        earlier.into_iter().find(|(newer, _)| newer.contains(&reason)).map_or(self, |(_, known)| known.into())
     }
 
     /// The unit of the value in µs, if the component declares it as a time with the placeholder in its reason.
@@ -245,6 +271,15 @@ mod tests {
     fn every_reason_of_the_host_has_its_own_code() {
         for reason in HostReason::ALL {
             assert_eq!(HostReason::from_code(reason.code()), Some(*reason));
+        }
+    }
+
+    #[test]
+    fn reasons_of_level_6_are_not_reported_below_it() {
+        for code in 2013..=2020 {
+            let verdict = Verdict::from(HostReason::from_code(code).unwrap());
+            assert_eq!(verdict.at_level(FeatureLevel::SIX), verdict);
+            assert!(matches!(verdict.at_level(FeatureLevel::FIVE).reason, 2001..=2012 | 2103), "{code}");
         }
     }
 }

@@ -234,8 +234,9 @@ impl CheckWalk {
     }
 
     /// Stores the result of a check. Only the first result for a member counts.
-    pub fn record(&mut self, position: u32, result: CheckResult) {
+    pub fn record(&mut self, position: u32, mut result: CheckResult) {
         let Some(began_us) = self.take_began_us(position) else { return };
+        result.verdict = result.verdict.at_level(self.plan.level);
         let exchange = began_us..began_us.saturating_add(result.duration_us.into());
         if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
             self.doubtful.push((position, exchange, self.plan.timeout_us / VOID_LAG_DIVISOR));
