@@ -278,8 +278,8 @@ impl State {
             self.meta.pool_renewal = Some(Renewal { round, settled_ms: record.now_ms, missed: None });
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.missed = Some(match renewal.missed {
-                _ if all_fail => OldCause::AllFailed,
                 Some(OldCause::Restored) => OldCause::Restored,
+                _ if all_fail => OldCause::AllFailed,
                 _ => OldCause::Unchecked,
             });
         }

@@ -166,6 +166,19 @@ fn a_member_with_wrong_replies_waits_longer_after_each_relapse() {
 }
 
 #[test]
+fn a_restored_pool_stays_one_while_all_fail() {
+    let mut world = World::with_pool("observe", "AB");
+    let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
+    let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::SIX };
+    world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
+    world.declare("A", service(8_000)).reply.unwrap();
+    world.declare("B", service(8_001)).reply.unwrap();
+    world.check_round("");
+    world.check_round("ff");
+    assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+}
+
+#[test]
 fn a_restore_keeps_the_pool_as_an_old_one() {
     let mut of_earlier_release = World::with_checks("enforce", "ABC");
     of_earlier_release.check_round("ppp");
