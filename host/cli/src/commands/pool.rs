@@ -65,7 +65,10 @@ fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
             format!("this list is old, from round {round} at {at}: {why}; {STALE_HINT}\n")
         }
         (PoolState::Stale, None) => format!("this list may be old: {STALE}; {STALE_HINT}\n"),
-        (PoolState::Current, _) => String::new(),
+        (PoolState::Current, _) => pool
+            .trusted_round
+            .filter(|trusted| *trusted < pool.round)
+            .map_or_else(String::new, |trusted| format!("the rounds after round {trusted} were suspect\n")),
     };
     let scope = class.map(|class| format!(" of class {class}")).unwrap_or_default();
     if pool.entries.is_empty() {
