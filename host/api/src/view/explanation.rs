@@ -79,7 +79,7 @@ pub struct SeenView {
     /// `up` or `down`; null if it had no fair chance to answer.
     pub presence: Option<Cow<'static, str>>,
     /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`, `failed_check`,
-    /// `common_cause`.
+    /// `common_cause`, `rejected`.
     pub facts: Vec<Cow<'static, str>>,
     /// The observation of each super.
     pub supers: Vec<SightingView>,

@@ -88,7 +88,7 @@
 //! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 //! - A member that was not seen since an outage of the supers leaves the queue without a strike. See
-//!   [`goodbye`](crate::members::goodbye). Reports name the members that a super turned away.
+//!   [`goodbye`](crate::members::goodbye). Reports name the members that a super rejected.
 
 use alloc::string::ToString;
 use core::fmt;

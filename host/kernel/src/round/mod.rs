@@ -128,7 +128,7 @@ pub mod fact {
         "unconfirmed",
         "failed_check",
         "common_cause",
-        "turned_away",
+        "rejected",
     ];
 }
 
