@@ -53,7 +53,7 @@ fn expensive_component_is_rejected_while_rounds_continue() {
     let _followers = start_followers(&site, folder.path(), 2);
     let running = active_digest(&site.api);
     // One component needs much time to compile, the other one much memory.
-    std::fs::write(site.folder.join("slow.wasm"), bombs::many_functions(600_000)).unwrap();
+    std::fs::write(site.folder.join("slow.wasm"), bombs::one_huge_function(400_000)).unwrap();
     std::fs::write(site.folder.join("large.wasm"), bombs::loops_of_variables(1_000, 40_000)).unwrap();
     let (first, from) = (last_round(&site.api), process.printed().len());
     set_policy(&site, &policy_config("slow.wasm", "{}"));
