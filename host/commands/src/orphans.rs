@@ -43,7 +43,8 @@ fn reap() {
     while let Ok(Some(_)) = wait(WaitOptions::NOHANG | OWN_THREAD) {}
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::process::{Child, Command};
 
