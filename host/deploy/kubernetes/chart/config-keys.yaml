@@ -23,7 +23,7 @@ validator:
 follower:
   cluster: [bootstrap]
   records: [keep, keep_bytes, keep_days, raw]
-  follower: [connect_port, address, health_command, health_interval_ms, health_timeout_ms]
+  follower: [connect_port, connect_from, address, health_command, health_interval_ms, health_timeout_ms]
   service: [port, path, name]
   notify: [webhook, command, kinds]
   rest: [public, admin_token, allowed_origins, trusted_proxies]

@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.7.0
   annotations:
-    checksum/pod: "96227ab3c4c879119692b0620ff23781ae105d550ba8dfaf5090c4078409626f"
+    checksum/pod: "40e8e07eed720c6069dd3012b3e6c21962d67c17832dce65ede8abfa13431b4a"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
