@@ -20,7 +20,7 @@ pub fn load(path: &Path, env: &[(String, String)]) -> Result<Config, ConfigError
 }
 
 /// Maximum size of a config file: several times the largest configs of all its policies.
-const FILE_BYTES: u64 = 4 << 20;
+pub const FILE_BYTES: u64 = 4 << 20;
 
 fn read_source(path: &Path) -> Result<String, ConfigError> {
     let problem = |message: String, hint: String| {

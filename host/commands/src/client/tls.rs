@@ -3,10 +3,11 @@
 mod own_node;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{env, io};
 
 use own_node::AnyCertificate;
+use parking_lot::Mutex;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -54,19 +55,15 @@ impl Tls {
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
             Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
         })?;
-        let known = self.lock().clone();
+        let known = self.config.lock().clone();
         let config = known.map_or_else(|| client_config(load_authorities()?), Ok)?;
-        *self.lock() = Some(Arc::clone(&config));
+        *self.config.lock() = Some(Arc::clone(&config));
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
             if error.get_ref().and_then(|error| error.downcast_ref::<Error>()).is_some_and(is_untrusted) {
-                *self.lock() = None;
+                *self.config.lock() = None;
             }
             handshake_failure(host, &error)
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<ClientConfig>>> {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

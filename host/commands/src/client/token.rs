@@ -1,9 +1,10 @@
 //! An operator's token: where it comes from, and when a client sends it.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kernel::base::text::trim_copied;
+use parking_lot::Mutex;
 
 use crate::failure::Failure;
 use crate::files::read_text;
@@ -57,7 +58,7 @@ impl Secret {
     }
 
     pub(super) fn text(&self) -> String {
-        self.lock().clone()
+        self.text.lock().clone()
     }
 
     pub(super) const fn can_renew(&self) -> bool {
@@ -67,11 +68,7 @@ impl Secret {
     /// Reads the file again. Returns whether it has another token. During a renewal it may be empty or missing.
     pub(super) fn renew(&self) -> bool {
         let Some(new) = self.file.as_deref().and_then(|file| read_token(file).ok()) else { return false };
-        std::mem::replace(&mut *self.lock(), new.clone()) != new
-    }
-
-    fn lock(&self) -> MutexGuard<'_, String> {
-        self.text.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::replace(&mut *self.text.lock(), new.clone()) != new
     }
 }
 

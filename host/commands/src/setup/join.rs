@@ -30,7 +30,6 @@ use crate::options::output::OutputOptions;
 use crate::program::Program;
 use crate::text::note;
 
-const CONFIG_BYTES: u64 = 4 << 20;
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
 
 /// Join a cluster with a token from its operator, and run the node
@@ -108,7 +107,8 @@ impl Join {
 
 /// The keys of an existing config that the options would change. Loading the config reports a file that is invalid.
 fn differing_keys(file: &Path, options: &NodeOptions) -> Vec<String> {
-    let table = config::input::read_text(file, CONFIG_BYTES).ok().and_then(|text| text.parse::<toml::Table>().ok());
+    let table =
+        config::input::read_text(file, config::FILE_BYTES).ok().and_then(|text| text.parse::<toml::Table>().ok());
     table.map(|table| options.differing_keys(&table)).unwrap_or_default()
 }
 
