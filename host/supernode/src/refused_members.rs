@@ -10,7 +10,7 @@ use kernel::base::limits::FULL_RETRY_ROUNDS;
 use kernel::{NodeId, RoundId, State};
 use parking_lot::RwLock;
 
-/// Rounds after which a member that another super has accepted has answered there.
+/// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
 
 /// Only the super's loop changes this list; any task may read it. Clones share it.
@@ -32,8 +32,8 @@ impl Refusals {
 }
 
 impl RefusedMembers {
-    /// Records a refusal. `limit` says what is full. Other keys than those of members are ignored, because they cost
-    /// nothing.
+    /// Records a refusal. `limit` says what is full. Keys of non-members are ignored, because anybody can make any
+    /// number of them.
     pub(crate) fn insert(&self, node: NodeId, limit: &str, state: &State) {
         if state.members.contains_key(&node) {
             let (mut all, latest) = (self.0.write(), state.meta.settled);
@@ -69,7 +69,7 @@ impl RefusedMembers {
         let name = state.members.get(node).map(|member| member.profile.name.clone()).filter(|name| !name.is_empty());
         let (name, count) = (name.unwrap_or_else(|| node.to_string()), lasting.count() + 1);
         let members = pluralize(&count, "member finds", "members find");
-        let summary = format!("{members} no place, such as {name}, which is refused at the limit of {limit}");
+        let summary = format!("{members} no place, such as {name}, which is refused at a limit ({limit})");
         let hint = "for a full super, add one, or raise listen.max_followers and the limit of open files; otherwise \
                     raise guardrails.members or the limits beside it";
         Some((count, AlertCode::MembersRefused.alert(summary, hint)))
@@ -105,7 +105,7 @@ mod tests {
             refused.alert(&state).map(|(_, alert)| alert.summary)
         };
         assert_eq!(summary_after(PLACEMENT_ROUNDS - 1), None);
-        let summary = "1 member finds no place, such as b, which is refused at the limit of the super: 6 followers";
+        let summary = "1 member finds no place, such as b, which is refused at a limit (the super: 6 followers)";
         assert_eq!(summary_after(PLACEMENT_ROUNDS).as_deref(), Some(summary));
         assert_eq!(summary_after(2 * FULL_RETRY_ROUNDS + 1), None);
     }

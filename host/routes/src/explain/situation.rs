@@ -41,7 +41,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         vec![format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into()];
     text.extend(consequence(now, background.standing));
     text.extend(now.refused.as_ref().map(|limit| {
-        Sentence::from(format!("It tries to connect, but is refused at the limit of {limit}. That costs no strikes."))
+        Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
     }));
     text.extend(now.maintenance.as_ref().map(|window| {
         let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
