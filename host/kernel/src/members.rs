@@ -252,7 +252,7 @@ pub struct Hot {
     #[n(19)]
     pub held_at: RoundId,
     /// Number of trusted rounds since its last ping in which its absence was excused. Two values are special:
-    /// [`ABSENCE_COUNTED`] and [`REMOVED_BY_RESTORE`].
+    /// [`ABSENCE_COUNTED`] and [`REMOVED_BY_SUPERS`].
     #[n(20)]
     #[cbor(default)]
     pub excused_absence_rounds: u16,
@@ -285,7 +285,7 @@ pub const ABSENCE_COUNTED: u16 = u16::MAX;
 
 /// Value of [`Hot::excused_absence_rounds`] for a member that a restore or an outage of the supers removed from the
 /// queue. Its return needs none of the round's joins.
-pub const REMOVED_BY_RESTORE: u16 = u16::MAX - 1;
+pub const REMOVED_BY_SUPERS: u16 = u16::MAX - 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {

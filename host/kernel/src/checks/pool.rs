@@ -21,7 +21,7 @@ use super::CheckMode;
 use super::report::CheckReport;
 use super::result::{CheckOutcome, HostReason};
 use super::service::{Endpoint, ServiceData};
-use crate::members::{Member, Profile, QueueState, REMOVED_BY_RESTORE};
+use crate::members::{Member, Profile, QueueState, REMOVED_BY_SUPERS};
 use crate::round::Presence;
 use crate::{Effects, FeatureLevel, Ip, NodeId, RoundId, RoundRecord, State};
 
@@ -184,11 +184,11 @@ fn passed_address(profile: &Profile, checks: &CheckReport, at: usize, is_same_en
 }
 
 impl Member {
-    /// Whether it is in the queue and stays there, or only a restore has taken it out.
+    /// Whether it is in the queue and stays there, or only a restore or an outage has taken it out.
     fn keeps_place(&self) -> bool {
         match self.hot.queue_state {
             QueueState::Queued => true,
-            QueueState::Out | QueueState::Entering => self.hot.excused_absence_rounds == REMOVED_BY_RESTORE,
+            QueueState::Out | QueueState::Entering => self.hot.excused_absence_rounds == REMOVED_BY_SUPERS,
             QueueState::Leaving | QueueState::Outdated | QueueState::OutOutdated => false,
         }
     }

@@ -1,14 +1,14 @@
-//! How a super answers a goodbye, and what becomes of a member whose goodbye no super could take. See
+//! What a goodbye does, how a super answers it, and what becomes of a member whose goodbye no super could take. See
 //! `protocol.md#goodbye`.
 //!
 //! During an outage of the supers, a member that stops properly looks like one that crashes. So a member that no super
 //! has pinged since an outage leaves the queue without a strike, in the first round in which its absence would count.
 
-use crate::base::limits::GOODBYE_WAIT_MS;
-use crate::members::{ABSENCE_COUNTED, Hot, QueueState, REMOVED_BY_RESTORE};
+use crate::base::limits::{GOODBYE_WAIT_MS, GOODBYE_WINDOW_MS, GOODBYES};
+use crate::members::{ABSENCE_COUNTED, Hot, Profile, QueueState, REMOVED_BY_SUPERS};
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
-use crate::{FeatureLevel, Meta, NodeId, Rejection, Reply, State};
+use crate::{Effects, FeatureLevel, Leave, Meta, NodeId, Rejection, Reply, State};
 
 /// The cluster's answer to a goodbye.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,19 +20,65 @@ pub enum GoodbyeAnswer {
 }
 
 impl GoodbyeAnswer {
-    /// The answer after a [`Leave`](crate::Leave) was committed.
+    /// The answer after a [`Leave`] was committed.
     pub const fn of(reply: &Result<Reply, Rejection>) -> Self {
         if matches!(reply, Err(Rejection::SlowDown)) { Self::OverLimit } else { Self::Accepted }
     }
 }
 
 impl State {
-    /// The answer to a goodbye that would change nothing; `None` if a [`Leave`](crate::Leave) must be committed.
+    /// The answer to a goodbye that would change nothing; `None` if a [`Leave`] must be committed.
     pub fn answer_goodbye(&self, node: &NodeId, now_ms: u64) -> Option<GoodbyeAnswer> {
         match self.members.get(node).filter(|_| self.can_leave(node)) {
             None => Some(GoodbyeAnswer::Accepted),
             Some(member) => member.profile.is_over_goodbye_limit(now_ms).then_some(GoodbyeAnswer::OverLimit),
         }
+    }
+
+    /// Whether a goodbye of this key has an effect. It has none if the member is already leaving or out of the queue.
+    pub fn can_leave(&self, node: &NodeId) -> bool {
+        let queue_state = self.members.get(node).map(|member| member.hot.queue_state);
+        matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
+    }
+
+    pub(crate) fn leave(&mut self, leave: &Leave, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let now_ms = self.advance_time(leave.now_ms);
+        let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
+        match member.hot.queue_state {
+            QueueState::Queued | QueueState::Entering => {}
+            // The member is already leaving or out. If it leaves because of its version, a goodbye must not change
+            // that, because members with an outdated version are not paid.
+            QueueState::Leaving | QueueState::Outdated | QueueState::Out | QueueState::OutOutdated => {
+                return Ok(Reply::Done);
+            }
+        }
+        member.profile.count_goodbye(now_ms)?;
+        if member.hot.queue_state == QueueState::Entering {
+            member.hot.queue_state = QueueState::Out;
+            member.hot.left_at = self.meta.settled;
+            self.meta.release_join(member);
+        } else {
+            member.hot.queue_state = QueueState::Leaving;
+        }
+        fx.store_profile(leave.node, member);
+        fx.store_hot(member.profile.number);
+        Ok(Reply::Done)
+    }
+}
+
+impl Profile {
+    fn is_over_goodbye_limit(&self, now_ms: u64) -> bool {
+        self.goodbyes.iter().filter(|at| now_ms.saturating_sub(**at) < GOODBYE_WINDOW_MS).count() >= GOODBYES
+    }
+
+    /// Counts a goodbye. Fails if the key has used up its goodbyes for the day.
+    pub(super) fn count_goodbye(&mut self, now_ms: u64) -> Result<(), Rejection> {
+        if self.is_over_goodbye_limit(now_ms) {
+            return Err(Rejection::SlowDown);
+        }
+        self.goodbyes.retain(|at| now_ms.saturating_sub(*at) < GOODBYE_WINDOW_MS);
+        self.goodbyes.push(now_ms);
+        Ok(())
     }
 }
 
@@ -68,7 +114,7 @@ impl Hot {
     pub(crate) fn note_outage(&mut self, outage: Option<Outage>, pinged: u8, facts: u16, is_trusted: bool) {
         let is_absent = is_trusted && self.presence == Presence::Down && facts & fact::ABSENT != 0;
         if self.is_unseen_since_outage && is_absent && self.queue_state == QueueState::Queued {
-            (self.queue_state, self.excused_absence_rounds) = (QueueState::Leaving, REMOVED_BY_RESTORE);
+            (self.queue_state, self.excused_absence_rounds) = (QueueState::Leaving, REMOVED_BY_SUPERS);
         }
         self.is_unseen_since_outage = match outage {
             // The member was gone before the outage.
@@ -82,10 +128,9 @@ impl Hot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::limits::GOODBYES;
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::settlement::exceptions::Exception;
-    use crate::{Command, Leave, RowWrite, Settings, testing};
+    use crate::{Command, RowWrite, Settings, testing};
 
     /// A cluster with the member A, whose super has reported.
     fn cluster(level: FeatureLevel) -> World {

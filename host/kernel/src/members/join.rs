@@ -1,4 +1,4 @@
-//! Joining and leaving: which nodes are admitted, and how members enter, leave and return to the queue. See
+//! Joining: which nodes are admitted, and how members enter the queue and return to it. See
 //! `protocol.md#joining`.
 //!
 //! The super that receives a hello checks it with [`State::check_hello`]. If the hello has new data, a [`Join`] goes
@@ -9,15 +9,15 @@
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::base::limits::{GOODBYE_WINDOW_MS, GOODBYES, HELLOS_ROUND, PONG_ADDRESS_CHARS};
+use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::reception::full_retry_ms;
-use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_RESTORE, is_printable, network};
+use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_SUPERS, is_printable, network};
 use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
 use crate::{
-    Effects, FeatureLevel, Ip, Join, Leave, MemberNumber, Meta, Move, MoveCause, NetworkGroup, NodeId, ProtocolVersion,
+    Effects, FeatureLevel, Ip, Join, MemberNumber, Meta, Move, MoveCause, NetworkGroup, NodeId, ProtocolVersion,
     Rejection, Reply, ReportOutdated, RoundId, Standing, State, is_name,
 };
 
@@ -113,7 +113,7 @@ impl State {
             return Err(Rejection::Banned { until, reason: reason.into() });
         }
         let (enters, is_new_in_group, returns) =
-            (enters_queue(existing), changes_network(existing, &join.ip), returns_after_restore(existing));
+            (enters_queue(existing), changes_network(existing, &join.ip), returns_after_removal(existing));
         if enters {
             self.check_queue_capacity(existing.is_none(), returns)?;
         }
@@ -220,7 +220,7 @@ impl State {
         let index = fx.index;
         let (settled, level) = (self.meta.settled, self.meta.level);
         let existing = self.members.get(&join.node);
-        let returns = returns_after_restore(existing);
+        let returns = returns_after_removal(existing);
         let uses_group_join = enters_queue(existing) && !returns || changes_network(existing, &join.ip);
         let group = self.update_network_group(join);
         if uses_group_join {
@@ -345,36 +345,6 @@ impl State {
         }
     }
 
-    /// Whether a goodbye of this key has an effect. It has none if the member is already leaving or out of the queue.
-    pub fn can_leave(&self, node: &NodeId) -> bool {
-        let queue_state = self.members.get(node).map(|member| member.hot.queue_state);
-        matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
-    }
-
-    pub(crate) fn leave(&mut self, leave: &Leave, fx: &mut Effects) -> Result<Reply, Rejection> {
-        let now_ms = self.advance_time(leave.now_ms);
-        let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
-        match member.hot.queue_state {
-            QueueState::Queued | QueueState::Entering => {}
-            // The member is already leaving or out. If it leaves because of its version, a goodbye must not change
-            // that, because members with an outdated version are not paid.
-            QueueState::Leaving | QueueState::Outdated | QueueState::Out | QueueState::OutOutdated => {
-                return Ok(Reply::Done);
-            }
-        }
-        member.profile.count_goodbye(now_ms)?;
-        if member.hot.queue_state == QueueState::Entering {
-            member.hot.queue_state = QueueState::Out;
-            member.hot.left_at = self.meta.settled;
-            self.meta.release_join(member);
-        } else {
-            member.hot.queue_state = QueueState::Leaving;
-        }
-        fx.store_profile(leave.node, member);
-        fx.store_hot(member.profile.number);
-        Ok(Reply::Done)
-    }
-
     pub(crate) fn mark_outdated(&mut self, outdated: &ReportOutdated, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(outdated.now_ms);
         let (node, version) = (outdated.node, outdated.version);
@@ -412,7 +382,7 @@ impl Meta {
     /// repeatedly would use up the joins of all others.
     pub(crate) fn release_join(&mut self, member: &Member) {
         if let Some(restored) =
-            self.restored.as_mut().filter(|_| member.hot.excused_absence_rounds == REMOVED_BY_RESTORE)
+            self.restored.as_mut().filter(|_| member.hot.excused_absence_rounds == REMOVED_BY_SUPERS)
         {
             restored.returned = restored.returned.saturating_sub(1);
             return;
@@ -430,20 +400,6 @@ impl Profile {
         let (round, hellos) = self.hellos;
         self.hellos = (settled, if round == settled { hellos.saturating_add(1) } else { 1 });
     }
-
-    pub(super) fn is_over_goodbye_limit(&self, now_ms: u64) -> bool {
-        self.goodbyes.iter().filter(|at| now_ms.saturating_sub(**at) < GOODBYE_WINDOW_MS).count() >= GOODBYES
-    }
-
-    /// Counts a goodbye. Fails if the key has used up its goodbyes for the day.
-    fn count_goodbye(&mut self, now_ms: u64) -> Result<(), Rejection> {
-        if self.is_over_goodbye_limit(now_ms) {
-            return Err(Rejection::SlowDown);
-        }
-        self.goodbyes.retain(|at| now_ms.saturating_sub(*at) < GOODBYE_WINDOW_MS);
-        self.goodbyes.push(now_ms);
-        Ok(())
-    }
 }
 
 /// Whether a join makes its node enter the queue, which uses up one of the round's joins.
@@ -452,10 +408,9 @@ fn enters_queue(existing: Option<&Member>) -> bool {
 }
 
 /// Whether a join brings back a member that a restore or an outage took out of the queue.
-fn returns_after_restore(existing: Option<&Member>) -> bool {
-    existing.is_some_and(|member| {
-        member.hot.queue_state.is_out() && member.hot.excused_absence_rounds == REMOVED_BY_RESTORE
-    })
+fn returns_after_removal(existing: Option<&Member>) -> bool {
+    existing
+        .is_some_and(|member| member.hot.queue_state.is_out() && member.hot.excused_absence_rounds == REMOVED_BY_SUPERS)
 }
 
 /// Whether a join moves its node to another network group.

@@ -277,7 +277,7 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
             m.data.push(0);
         } else {
             m.presence.push(*presence);
-            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::TURNED_AWAY));
+            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED));
             m.rtt_us.push(report.rtt_us(at));
             m.observers.push(report.enforced_checks().map_or_else(
                 || u16::from_be_bytes([*pinged, *answered]),

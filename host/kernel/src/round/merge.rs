@@ -389,7 +389,7 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
         let Some(at) = positions.to_current(*at) else { continue };
         let has_no_place = level >= FeatureLevel::SIX && report.answered.get(at) == Some(&0);
         if let Some(facts) = report.facts.get_mut(at) {
-            *facts |= value & (OBSERVED | if has_no_place { fact::TURNED_AWAY } else { 0 });
+            *facts |= value & (OBSERVED | if has_no_place { fact::REJECTED } else { 0 });
         }
     }
     let is_lowest = |answered: &[u8], at: usize| {

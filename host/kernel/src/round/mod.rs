@@ -114,7 +114,7 @@ pub mod fact {
     /// see this fact.
     pub const COMMON_CAUSE: u16 = 512;
     /// The member answered no super, and one had refused it for a limit or for load. Policies do not see this fact.
-    pub const TURNED_AWAY: u16 = 1024;
+    pub const REJECTED: u16 = 1024;
 
     /// Names of the bits, in order.
     pub const NAMES: [&str; 11] = [

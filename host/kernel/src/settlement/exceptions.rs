@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::members::{Member, QueueState, REMOVED_BY_RESTORE};
+use crate::members::{Member, QueueState, REMOVED_BY_SUPERS};
 use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
 use crate::{MemberNumber, Points, RoundRecord, Standing};
@@ -71,7 +71,7 @@ impl Exception {
     fn of_departure(member: &Member) -> Option<Self> {
         let outdated = (member.hot.queue_state == QueueState::Outdated).then_some(Self::Outdated);
         let is_unseen =
-            member.hot.queue_state == QueueState::Leaving && member.hot.excused_absence_rounds == REMOVED_BY_RESTORE;
+            member.hot.queue_state == QueueState::Leaving && member.hot.excused_absence_rounds == REMOVED_BY_SUPERS;
         member.retirement().map(|_| Self::Retired).or(outdated).or(is_unseen.then_some(Self::Outage))
     }
 }

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::ANCESTORS;
-use crate::members::{QueueState, REMOVED_BY_RESTORE};
+use crate::members::{QueueState, REMOVED_BY_SUPERS};
 use crate::round::{Presence, SeatRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, Rejection, Reply,
@@ -58,7 +58,7 @@ impl State {
                 QueueState::Entering | QueueState::Queued | QueueState::Leaving => QueueState::Out,
                 QueueState::Outdated => QueueState::OutOutdated,
             };
-            (hot.left_at, hot.excused_absence_rounds) = (settled, REMOVED_BY_RESTORE);
+            (hot.left_at, hot.excused_absence_rounds) = (settled, REMOVED_BY_SUPERS);
             (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
             fx.store_hot(member.profile.number);
         }

@@ -24,7 +24,7 @@ const FACTS: [(u16, &str); 7] = [
     (fact::OUT_OF_TURN, "It sent an answer that belongs to no ping."),
     (fact::MALFORMED, "It sent an invalid message."),
     (fact::FLOOD, "It sent too many messages, so its connection was closed."),
-    (fact::TURNED_AWAY, "A super had rejected it, because of load or a limit of the cluster. That gives no strike."),
+    (fact::REJECTED, "A super had rejected it, because of load or a limit of the cluster. That gives no strike."),
     (fact::UNCONFIRMED, "Most other nodes were silent at that moment too, so the super may have been cut off."),
 ];
 

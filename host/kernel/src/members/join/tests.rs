@@ -1,7 +1,7 @@
 use super::*;
 use crate::base::limits::REFUSED_WAIT_MS;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{Command, Operation, Settings};
+use crate::{Command, Leave, Operation, Settings};
 
 fn hello(world: &World, name: &str) -> Hello {
     let join = world.join(name);

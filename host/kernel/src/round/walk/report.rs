@@ -52,8 +52,8 @@ impl Walk {
                 PingState::Void | PingState::Waiting | PingState::Live => partial.void.set(position),
             }
             let late = if late { fact::LATE } else { 0 };
-            let turned_away = if member.refused && result == PingState::Void { fact::TURNED_AWAY } else { 0 };
-            let facts = member.facts | late | turned_away | if unconfirmed { fact::UNCONFIRMED } else { 0 };
+            let rejected = if member.refused && result == PingState::Void { fact::REJECTED } else { 0 };
+            let facts = member.facts | late | rejected | if unconfirmed { fact::UNCONFIRMED } else { 0 };
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }

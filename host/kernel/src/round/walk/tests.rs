@@ -686,6 +686,6 @@ fn the_silence_of_a_member_that_was_refused_does_not_count() {
         walk.excuse_member(&NodeId([1; 32]));
         run(&mut walk, |_, _, _| {});
         let partial = walk.build_partial(|_, _| false);
-        assert_eq!((result_letters(&partial), facts(&partial, 1)), (letters.into(), fact::TURNED_AWAY));
+        assert_eq!((result_letters(&partial), facts(&partial, 1)), (letters.into(), fact::REJECTED));
     }
 }
