@@ -54,7 +54,7 @@ async fn get_over_tls(
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
     let (request, answer) = tokio::join!(server, api.get("/v1/status"));
     let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
-    assert_eq!(api.tls.lock().is_none(), is_untrusted, "only then are the authorities read again");
+    assert_eq!(api.tls.config.lock().is_none(), is_untrusted, "only then are the authorities read again");
     (answer, request)
 }
 
