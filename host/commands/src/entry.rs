@@ -47,7 +47,10 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
         Err(text) => (print_coloured(&help::fit_usage(&text.render().ansi().to_string())).map(done), Format::Table),
     };
     match outcome {
-        Ok(code) => code,
+        Ok(code) => {
+            crate::options::confirm::warn_if_skipped();
+            code
+        }
         Err(failure) if failure.output_closed => ExitCode::SUCCESS,
         Err(failure) => {
             failure.print(format == Format::Json);

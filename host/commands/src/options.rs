@@ -1,5 +1,6 @@
 //! Options that several commands share, and the parsers of their values.
 
+pub mod confirm;
 pub mod connection;
 pub mod duration;
 mod log_aliases;

@@ -200,7 +200,7 @@ pub fn rtt(us: Option<u32>) -> String {
 }
 
 /// Reads the answer to a question.
-pub fn is_yes(input: &mut impl std::io::BufRead) -> bool {
+pub(crate) fn is_yes(input: &mut impl std::io::BufRead) -> bool {
     config::input::read_line(input, 1_024).is_ok_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 

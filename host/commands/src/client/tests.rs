@@ -237,7 +237,7 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
             if is_claim {
                 claim(&ApiClient::url(&url).unwrap(), &key, Amount::All, None, None).await.map(drop)
             } else {
-                let line = ["-", "--key", file.to_str().unwrap(), "--amount", "3", "--to", &to, "--api", &url];
+                let line = ["-", "-y", "--key", file.to_str().unwrap(), "--amount", "3", "--to", &to, "--api", &url];
                 <Line as clap::Parser>::parse_from(line).transfer.execute().await
             }
         };

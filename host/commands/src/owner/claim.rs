@@ -2,7 +2,7 @@
 
 use api::payload::ClaimPayload;
 use api::problem::Code;
-use api::view::{AccountView, NodeView, Paid};
+use api::view::{AccountView, NodeDetail, NodeView, Paid, Payouts};
 use clap::Args;
 use kernel::{Amount, NodeId};
 use serde_json::{Value, json};
@@ -10,20 +10,24 @@ use serde_json::{Value, json};
 use crate::block_on;
 use crate::client::{ApiClient, SigningContext, account, claim_payload, decode, with_sequence};
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{OwnerOptions, RequestOptions, check_signer, node_key, only_node};
 use crate::signed::{Signer, sign_and_submit};
 use crate::text::{Columns, field, pairs, pluralize, short};
 
 /// Move earned points to a wallet
 ///
+/// No payout covers a wallet. If the operator pays for points, do not claim them: set an address with
+/// `pingward owner payout-address`. In a network that makes payouts, this command asks first.
+///
 /// The claim is signed with the node's key, or with its owner key if it has one. With --owner-key and neither a node nor
 /// an amount, it claims the points of all nodes of that owner.
 ///
 /// If you claim more than was earned, this command sends nothing and shows how many points there are. Such a claim sent
-/// to the API pays nothing and costs a penalty: 10 % of the excess, at least 1 point, unless the reward policy sets
+/// to the API moves nothing and costs a penalty: 10 % of the excess, at least 1 point, unless the reward policy sets
 /// another tariff. `all` is always valid.
 ///
-/// Each sequence number is paid once. If an answer was lost, repeat the claim with the same --sequence.
+/// Each sequence number counts once. If an answer was lost, repeat the claim with the same --sequence.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward claim --config node.toml
@@ -36,6 +40,8 @@ pub struct Claim {
     /// The receiving wallet: a key, 8 digits of a node's key, or a node's name; the default is that of the key that signs
     #[arg(long, value_name = "KEY")]
     to: Option<String>,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     owner: OwnerOptions,
 }
@@ -62,17 +68,32 @@ impl Claim {
             Some(to) => Some(options.sign.resolve(&api, to).await?),
             None => None,
         };
+        let nodes = if node.is_none() { options.active_nodes(&api, signer.id()).await? } else { Vec::new() };
+        let node = match (node, self.amount) {
+            (None, Amount::Exactly(_)) => Some(only_node(&nodes)?),
+            _ => node,
+        };
+        // `sign` asks about a request that goes to a file.
+        if !options.sign.is_sign_only() && expects_payout(&api, node, &nodes).await {
+            self.confirm.ask("Claim these points? They go to a wallet, and no payout will pay for them.")?;
+        }
         let signing = options.sign.context(&api).await?;
         let claims = Claims { options, api, signing, signers: [signer], amount: self.amount, to };
-        if let Some(node) = node {
-            return claims.for_node(node).await;
-        }
-        let nodes = options.active_nodes(&claims.api, claims.signer()).await?;
-        match self.amount {
-            Amount::All => claims.for_all(&nodes).await,
-            Amount::Exactly(_) => claims.for_node(only_node(&nodes)?).await,
+        match node {
+            Some(node) => claims.for_node(node).await,
+            None => claims.for_all(&nodes).await,
         }
     }
+}
+
+/// Whether the node, or one of `nodes`, has a payout address, or the network makes payouts. In doubt, the owner is asked.
+async fn expects_payout(api: &ApiClient, node: Option<NodeId>, nodes: &[NodeView]) -> bool {
+    let detail = match node {
+        Some(node) => api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok(),
+        None => None,
+    };
+    nodes.iter().chain(detail.as_ref().map(|detail| &detail.node)).any(|node| node.payout_address.is_some())
+        || !api.read::<Payouts>("/v1/payouts?limit=1").await.is_ok_and(|list| list.payouts.is_empty())
 }
 
 /// What the claims of one command have in common.
@@ -139,7 +160,7 @@ impl Claims<'_> {
             return self.write(&keys).await;
         }
         let output = self.options.source.output;
-        let (mut columns, mut results) = (Columns::new(&["name", "key", "paid"]), Vec::new());
+        let (mut columns, mut results) = (Columns::new(&["name", "key", "claimed"]), Vec::new());
         let (mut paid, mut wallet, mut failed) = (0_i64, None, 0);
         for (node, key) in nodes.iter().zip(keys) {
             let (cell, result) = match self.submit(key).await {
@@ -160,13 +181,13 @@ impl Claims<'_> {
             results.push(result);
         }
         output.print(&json!({ "paid": paid, "wallet": wallet, "results": results }), |_| {
-            format!("{}\n{}", columns.text("no nodes"), pairs(&[("paid", field(&paid)), ("wallet", field(&wallet))]))
+            format!("{}\n{}", columns.text("no nodes"), pairs(&[("claimed", field(&paid)), ("wallet", field(&wallet))]))
         })?;
         if failed == 0 {
             return Ok(());
         }
         let message = format!("the claim failed for {failed} of {} nodes", nodes.len());
-        Err(Failure::new(message, "the others were paid; repeating `--amount all` pays no point twice"))
+        Err(Failure::new(message, "the others were claimed; repeating `--amount all` moves no point twice"))
     }
 }
 
@@ -188,7 +209,7 @@ fn check_earned(account: Option<&AccountView>, points: u64, sequence: Option<u64
 }
 
 pub(crate) fn claim_text(answer: &Paid) -> String {
-    pairs(&[("paid", field(&answer.paid)), ("earned", field(&answer.earned)), ("wallet", field(&answer.wallet))])
+    pairs(&[("claimed", field(&answer.paid)), ("earned", field(&answer.earned)), ("wallet", field(&answer.wallet))])
 }
 
 #[cfg(test)]
@@ -217,8 +238,8 @@ mod tests {
     }
 
     #[test]
-    fn a_paid_claim_is_shown_as_pairs() {
+    fn a_claim_is_shown_as_pairs() {
         let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9 };
-        assert_eq!(claim_text(&answer), "paid    10\nearned  5\nwallet  9\n");
+        assert_eq!(claim_text(&answer), "claimed  10\nearned   5\nwallet   9\n");
     }
 }

@@ -11,6 +11,7 @@ use net::keys::NodeKey;
 
 use super::payout_address::SetPayoutAddress;
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{RequestOptions, Validity};
 use crate::options::source::{PageOptions, ReadOptions};
 use crate::read::nodes::nodes_text;
@@ -61,6 +62,8 @@ pub struct SetOwner {
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     request: RequestOptions,
 }
 
@@ -95,6 +98,9 @@ impl SetOwner {
             if failure.has_code(Code::WrongSigner) { Failure { hint: Some(hint), ..failure } } else { failure }
         };
         owner.require_owner().map_err(with_hint)?;
+        if !sign.is_sign_only() {
+            self.confirm.ask(&format!("Give {} to {new_key}? Only that key can give it back.", owner.name()))?;
+        }
         let Some(answer) = owner.send(Some(new_owner), payload).await.map_err(with_hint)? else { return Ok(()) };
         owner.output().show(&answer, owner_text)?;
         if let Some(wallet) = owner.detail.as_ref().map(|detail| detail.wallet).filter(|wallet| *wallet > 0) {
@@ -145,6 +151,8 @@ pub struct ReplaceKey {
     #[arg(long, value_name = "FILE")]
     new_key: PathBuf,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     request: RequestOptions,
 }
 
@@ -160,6 +168,9 @@ impl ReplaceKey {
             return Err(Failure::new(message, hint).with_code(Code::NoOwner));
         }
         owner.require_owner()?;
+        if !sign.is_sign_only() {
+            self.confirm.ask(&format!("Replace the key of {}? The old key is refused permanently.", owner.name()))?;
+        }
         // The key is on disk before the cluster knows it, so that no interruption can lose the node.
         create_missing_key(&self.new_key)?;
         let new_signer = sign.signer(&self.new_key)?;

@@ -3,8 +3,10 @@
 use api::payload::RetirementPayload;
 use api::view::RetirementView;
 use clap::Args;
+use kernel::base::plain;
 
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{OwnerOptions, Validity};
 use crate::options::values::reason;
 use crate::text::pluralize;
@@ -12,20 +14,21 @@ use crate::{block_on, renaming};
 
 /// Take your node out of the network permanently
 ///
-/// The node leaves without a strike, and its earned points go to the wallet of the key that signs: its owner key, or
-/// else its own. With a payout address, they wait for the next payout instead.
-/// The supers then refuse the node's key, and the node stops if it still runs. You cannot undo this.
+/// The node leaves without a strike. The supers then refuse its key, and it stops if it still runs. You cannot undo
+/// this, so without a terminal the command needs --yes.
+///
+/// With a payout address, its earned points wait for the next payout. Without one, they go to the wallet of the key that
+/// signs, which no payout covers. To be paid for them, first run `pingward owner payout-address`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward retire --config node.toml --reason \"the machine was sold\" --yes
+  pingward retire --config node.toml --reason \"the machine was sold\"
   pingward retire --owner-key owner.key --node follower-1 --yes")]
 pub struct Retire {
     /// Why you retire the node; anybody can read this
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     reason: Option<String>,
-    /// Confirm the retirement; without this option, the command only names the node
-    #[arg(long)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     owner: OwnerOptions,
 }
@@ -39,9 +42,14 @@ impl Retire {
         let owner = self.owner.connect().await?;
         owner.require_owner()?;
         let name = owner.name();
-        if !self.yes && !self.owner.request.sign.is_sign_only() {
-            let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
-            return Err(Failure::usage(message, "add --yes to retire it; for a pause, use `pingward maintenance`"));
+        if !self.owner.request.sign.is_sign_only() {
+            let points = points_text(owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref())));
+            if self.confirm.is_unattended() {
+                let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
+                let hint = format!("add --yes to retire it; for a pause, use `pingward maintenance`. {points}");
+                return Err(Failure::usage(message, hint));
+            }
+            self.confirm.ask(&format!("Retire {name}? This cannot be undone. {points}"))?;
         }
         let reason = self.reason.unwrap_or_default();
         let payload = |Validity { cluster, sequence, expires_ms, node }| RetirementPayload {
@@ -56,12 +64,22 @@ impl Retire {
     }
 }
 
+/// What becomes of the earned points. `account` has them and the payout address, if the node can be read.
+fn points_text(account: Option<(Option<i64>, Option<&str>)>) -> String {
+    let wallet = "go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.";
+    match account {
+        Some((_, Some(address))) => format!("Its earned points wait for the next payout to {}.", plain::line(address)),
+        Some((Some(earned), None)) => format!("It has no payout address, so its earned points ({earned}) {wallet}"),
+        Some((None, None)) | None => format!("Without a payout address, its earned points {wallet}"),
+    }
+}
+
 pub(crate) fn retirement_text(name: &str, answer: &RetirementView) -> String {
     if answer.paid == 0 {
         return format!("retired {name}; if it has a payout address, its points wait for the next payout\n");
     }
     let points = pluralize(&answer.paid, "point", "points");
     renaming::hint(&format!(
-        "retired {name}; {points} went to the wallet of the key that signed\nkeep that key file: `pingward transfer` needs it\n"
+        "retired {name}; {points} went to the wallet of the key that signed, which no payout covers\nkeep that key file: `pingward transfer` needs it\n"
     ))
 }

@@ -9,8 +9,9 @@ use clap::Args;
 use crate::block_on;
 use crate::client::{account, with_sequence};
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::RequestOptions;
-use crate::text::{field, pairs};
+use crate::text::{field, pairs, pluralize};
 
 /// Move points from one wallet to another
 ///
@@ -31,6 +32,8 @@ pub struct Transfer {
     #[arg(long, value_name = "KEY")]
     to: String,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     request: RequestOptions,
 }
 
@@ -42,7 +45,12 @@ impl Transfer {
     pub(crate) async fn execute(self) -> Result<(), Failure> {
         let (api, signer) = self.request.signer(self.key.as_deref())?;
         let RequestOptions { sequence, source, sign } = self.request;
-        let (to, signing) = (sign.resolve(&api, &self.to).await?, sign.context(&api).await?);
+        let to = sign.resolve(&api, &self.to).await?;
+        if !sign.is_sign_only() {
+            let points = pluralize(&self.amount, "point", "points");
+            self.confirm.ask(&format!("Move {points} to the wallet of {to}? This cannot be undone."))?;
+        }
+        let signing = sign.context(&api).await?;
         let sequence = match sequence {
             Some(sequence) => sequence,
             None if sign.is_offline() => signing.sequence(None),

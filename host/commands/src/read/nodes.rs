@@ -12,6 +12,7 @@ use set::SetNode;
 use crate::block_on;
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::whole_units;
 use crate::options::output::Format;
@@ -100,6 +101,8 @@ pub struct RemoveNodes {
     #[arg(long, value_parser = reason, default_value = "removed by hand")]
     reason: String,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -108,12 +111,17 @@ impl RemoveNodes {
         let api = self.connection.operator_api()?;
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
+            self.confirm.ask(&format!("Remove {node}? This cannot be undone."))?;
             let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
             let message = |_: &IgnoredAny| format!("removed {node}");
             return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
         }
         let absent_days =
             self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
+        if !self.dry_run {
+            let days = pluralize(&absent_days, "day", "days");
+            self.confirm.ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone."))?;
+        }
         let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
         self.connection
             .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))

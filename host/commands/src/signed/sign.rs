@@ -1,6 +1,5 @@
 //! `sign`: shows the requests in a file, and adds a signature.
 
-use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,9 +8,10 @@ use serde_json::{Value, json};
 
 use super::request::{self, Request};
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::output::OutputOptions;
 use crate::renaming;
-use crate::text::{is_yes, note, pairs, pluralize, write_note};
+use crate::text::{note, pairs, pluralize};
 
 /// Show a request from --sign-only, and sign it
 ///
@@ -27,9 +27,8 @@ pub struct Sign {
     /// The key file that signs
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Do not ask for confirmation in a terminal
-    #[arg(long, requires = "key")]
-    yes: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     output: OutputOptions,
 }
@@ -38,13 +37,7 @@ impl Sign {
     pub fn run(self) -> Result<(), Failure> {
         let mut requests = request::read_file(&self.file)?;
         let text = requests_text(&requests);
-        let is_asking = self.key.is_some() && !self.yes && std::io::stdin().is_terminal();
-        // The request belongs beside the question, even if standard output is redirected.
-        if is_asking {
-            write_note(&text)
-        } else {
-            self.output.explain(&text)?
-        }
+        if self.key.is_some() { self.confirm.preview(self.output, &text)? } else { self.output.explain(&text)? }
         if requests.iter().any(|request| request.summary.expires_ms <= system_time_ms()) {
             note("warning: by this machine's clock the request has expired; if so, prepare a new one");
         }
@@ -52,16 +45,7 @@ impl Sign {
             let key = super::load_key(key)?;
             let signed = requests.iter_mut().try_for_each(|request| request.sign(&key));
             signed.map_err(|failure| failure.at(self.file.display().to_string()))?;
-            if is_asking {
-                write_note(&format!(
-                    "Sign {} with {}? [y/N] ",
-                    pluralize(&requests.len(), "request", "requests"),
-                    key.id()
-                ));
-                if !is_yes(&mut std::io::stdin().lock()) {
-                    return Err(Failure::plain("nothing was signed"));
-                }
-            }
+            self.confirm.ask(&format!("Sign {} with {}?", pluralize(&requests.len(), "request", "requests"), key.id()))?;
             request::replace_file(&self.file, &requests)?;
             self.output.explain(&format!("signed with {}\n", key.id()))?;
         }

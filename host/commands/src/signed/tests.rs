@@ -73,7 +73,7 @@ fn a_request_is_shown_with_every_field() {
     let request = Request::new(&claim(HOUR_MS), &[Signer::Public(key(2).id())]).unwrap();
     let [node, owner, to] = [1, 2, 3].map(|seed| key(seed).id());
     let expected = format!(
-        "Claim 50 earned points of a node
+        "Claim 50 earned points of a node; no payout covers a wallet
   node             {node}
   to wallet        {to}
   cluster          {}

@@ -4,6 +4,7 @@ use api::request::{AddBody, RemoveBody};
 use api::view::{self, MemberChanged};
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::source::ReadLevel;
@@ -179,6 +180,8 @@ pub struct Remove {
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -186,6 +189,7 @@ impl Remove {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let node = resolve::member(&api, &self.node).await?;
+        self.confirm.ask(&format!("Remove the super {node}? It can return only with an empty data folder."))?;
         let message =
             |answer: &MemberChanged| format!("removed {node}, replica {}{}", field(&answer.replica), tolerance(answer));
         let body = RemoveBody { reason: self.reason.unwrap_or_default() };

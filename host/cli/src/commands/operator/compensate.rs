@@ -10,6 +10,7 @@ use api::view::{Compensated, CompensationDryRun, DryRunLine, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::reason;
@@ -51,6 +52,8 @@ pub struct Compensate {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -65,6 +68,9 @@ impl Compensate {
         for line in &lines {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
+        let points: i128 = payments.iter().map(|payment| i128::from(payment.points)).sum();
+        let (points, count) = (pluralize(&points, "point", "points"), pluralize(&lines.len(), "line", "lines"));
+        self.confirm.ask(&format!("Pay {points} in {count}? This cannot be undone."))?;
         let message = |answer: &Compensated| {
             let points = pluralize(&answer.points, "point", "points");
             format!("paid {points} in {}", pluralize(&answer.lines, "line", "lines"))

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::client::decode;
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::output::{Format, print_list_notes};
 use commands::options::resolve;
@@ -16,8 +17,6 @@ use commands::read::nodes::Nodes;
 use commands::text::{Columns, field, time};
 use http::Method;
 use kernel::NodeId;
-
-use super::change::confirm;
 
 /// Show the nodes; change, admit, expel or remove one
 #[derive(Debug, Args)]
@@ -83,8 +82,7 @@ impl Admit {
 /// Refuse a key, without a limit in time
 ///
 /// A member is disconnected and earns nothing more; its points can still be claimed. Only an admin can take this
-/// back, with `pingward nodes admit`. The command asks for confirmation if it runs in a terminal. For a limited time,
-/// use `pingward bans add`.
+/// back, with `pingward nodes admit`. For a limited time, use `pingward bans add`.
 ///
 /// In an open network, the node can return with a new key.
 #[derive(Debug, Args)]
@@ -96,9 +94,8 @@ struct Expel {
     /// Reason, stored in the change log and shown to the node's owner
     #[arg(long, value_parser = reason)]
     reason: String,
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -107,9 +104,7 @@ impl Expel {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let key = resolve::node(&api, &self.key).await?;
-        if !self.yes {
-            confirm(&format!("Expel {key}?"))?;
-        }
+        self.confirm.ask(&format!("Expel {key}? Only an admin can take this back."))?;
         let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
         let answer = api.send(Method::POST, &route, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {

@@ -5,6 +5,7 @@ use api::view::{SettingsChanged, SettingsPreview, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
@@ -13,7 +14,7 @@ use http::Method;
 use kernel::Settings;
 use kernel::members::admission::ADMISSION_NAMES;
 
-use super::change::{confirm, diff_lines};
+use super::change::diff_lines;
 use super::units::{SettingValue, rounds_for};
 
 const ADMISSION: &str = "cluster.admission";
@@ -43,9 +44,8 @@ pub struct Set {
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -83,9 +83,9 @@ impl Set {
         for warning in &warnings {
             note(&format!("warning: {}: {}", field(&warning.setting), field(&warning.text)));
         }
-        if !warnings.is_empty() && !self.yes {
+        if !warnings.is_empty() {
             let change = diff.first().map_or_else(|| format!("{key} to {value}"), |difference| difference.text.clone());
-            confirm(&format!("Set {change}?"))?;
+            self.confirm.ask(&format!("Set {change}?"))?;
         }
         let message = |answer: &SettingsChanged| {
             if key == ADMISSION {

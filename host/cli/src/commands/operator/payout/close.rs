@@ -4,12 +4,12 @@ use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview};
 use clap::Args;
 use commands::client::{decode, is_outcome_unknown};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{Columns, field, pluralize, sentence, time};
 use http::Method;
 
-use super::super::change::confirm;
 use super::{ROUTE, payout_name, points_to_nodes, rows_text};
 
 /// The rows that a preview shows, so that it fits a terminal together with the question.
@@ -36,9 +36,8 @@ pub struct Close {
     /// Only show the preview
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -50,10 +49,8 @@ impl Close {
         let body = ClosePayoutBody { name, minimum: self.minimum, dry_run: true, reason };
         let mut answer = api.send(Method::POST, ROUTE, &body).await?;
         if let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) {
-            output.explain(&format!("{}\n", preview_text(&preview)))?;
-            if !self.yes {
-                confirm(&format!("Close the payout {}? This cannot be undone.", self.name))?;
-            }
+            self.confirm.preview(output, &format!("{}\n", preview_text(&preview)))?;
+            self.confirm.ask(&format!("Close the payout {}? This cannot be undone.", self.name))?;
             let closed = api.send(Method::POST, ROUTE, &ClosePayoutBody { dry_run: false, ..body }).await;
             answer = closed.map_err(|failure| {
                 let hint = Some("repeat this command with the same name: no point is paid twice".into());
