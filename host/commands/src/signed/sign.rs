@@ -37,7 +37,11 @@ impl Sign {
     pub fn run(self) -> Result<(), Failure> {
         let mut requests = request::read_file(&self.file)?;
         let text = requests_text(&requests);
-        if self.key.is_some() { self.confirm.preview(self.output, &text)? } else { self.output.explain(&text)? }
+        if self.key.is_some() {
+            self.confirm.preview(self.output, &text)?
+        } else {
+            self.output.explain(&text)?
+        }
         if requests.iter().any(|request| request.summary.expires_ms <= system_time_ms()) {
             note("warning: by this machine's clock the request has expired; if so, prepare a new one");
         }
@@ -45,7 +49,11 @@ impl Sign {
             let key = super::load_key(key)?;
             let signed = requests.iter_mut().try_for_each(|request| request.sign(&key));
             signed.map_err(|failure| failure.at(self.file.display().to_string()))?;
-            self.confirm.ask(&format!("Sign {} with {}?", pluralize(&requests.len(), "request", "requests"), key.id()))?;
+            self.confirm.ask(&format!(
+                "Sign {} with {}?",
+                pluralize(&requests.len(), "request", "requests"),
+                key.id()
+            ))?;
             request::replace_file(&self.file, &requests)?;
             self.output.explain(&format!("signed with {}\n", key.id()))?;
         }

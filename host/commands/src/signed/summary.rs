@@ -49,7 +49,13 @@ impl Summary {
                 };
                 let rows =
                     vec![node_row(node), ("to wallet", to.unwrap_or_else(|| "that of the key that signs".into()))];
-                Self::new(format!("Claim {amount} of a node; no payout covers a wallet"), rows, cluster, Some(sequence), expires_ms)
+                Self::new(
+                    format!("Claim {amount} of a node; no payout covers a wallet"),
+                    rows,
+                    cluster,
+                    Some(sequence),
+                    expires_ms,
+                )
             }
             TRANSFER_TYPE => {
                 let TransferPayload { cluster, sequence, expires_ms, to, amount } = parse(payload)?;

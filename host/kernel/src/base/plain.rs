@@ -127,10 +127,21 @@ pub fn for_chat(text: &str) -> String {
     line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
 }
 
-/// The [`line()`] of a text that spreadsheet programs show as it is. They would run a text that begins like a formula.
+/// The [`line()`] of a text that spreadsheet programs keep as text, because a `'` precedes whatever they would convert.
+/// They run a formula, and read `0012`, `1e5` and `1-2` as numbers or dates. In many countries they split at semicolons.
 pub fn for_spreadsheet(text: &str) -> String {
     let text = line(text);
-    if text.trim_start().starts_with(['=', '+', '-', '@']) { format!("'{text}") } else { text.into_owned() }
+    let is_number = text.contains(char::is_numeric) && !text.contains(|c: char| c.is_alphabetic() && !"eE".contains(c));
+    let mut guarded = String::new();
+    for part in text.split_inclusive(';') {
+        let is_formula =
+            part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']);
+        if is_formula || (is_number && guarded.is_empty()) {
+            guarded.push('\'');
+        }
+        guarded.push_str(part);
+    }
+    guarded
 }
 
 /// The [`line()`] of a text, as content of HTML or as an attribute in double quotes.
@@ -188,8 +199,12 @@ mod tests {
         assert_eq!(for_chat("@all <!here> [a](b) &#64;channel"), "＠all ＜!here> ［a](b) ＆#64;channel");
         assert_eq!(for_html("<a href=\"&\">"), "&lt;a href=&quot;&amp;&quot;&gt;");
         assert_eq!(
-            ["=1+1", "+49", "-2", "@SUM(A1)", "\t=1", "1 = 1"].map(for_spreadsheet),
-            ["'=1+1", "'+49", "'-2", "'@SUM(A1)", "' =1", "1 = 1"]
+            ["=1+1", "+49", "-2", "@SUM(A1)", "\t=1", "a = 1"].map(for_spreadsheet),
+            ["'=1+1", "'+49", "'-2", "'@SUM(A1)", "' =1", "a = 1"]
+        );
+        assert_eq!(
+            ["0012345678", "1e5", "1-2", "x;=1+1;y", "x;\"=1\"", "0x11", "DE89 3704", ""].map(for_spreadsheet),
+            ["'0012345678", "'1e5", "'1-2", "x;'=1+1;y", "x;'\"=1\"", "0x11", "DE89 3704", ""]
         );
     }
 }
