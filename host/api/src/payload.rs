@@ -70,6 +70,7 @@ payloads! {
     KeyReplacementPayload KEY_REPLACEMENT_TYPE POST "/v1/key-replacements" 2..=2;
     PayoutAddressPayload PAYOUT_ADDRESS_TYPE POST "/v1/payout-addresses" 1..=1;
     ApprovalPayload APPROVAL_TYPE POST "/v1/approvals" 1..=APPROVERS;
+    ChangeApprovalPayload CHANGE_APPROVAL_TYPE POST "/v1/change-approvals" 1..=APPROVERS;
     ApproversPayload APPROVERS_TYPE PUT "/v1/approvers" 1..=APPROVERS;
 }
 
@@ -278,6 +279,20 @@ pub struct ApprovalPayload {
     pub policy: String,
 }
 
+/// The payload that approves a request, type `application/vnd.pingward.change-approval+json`. Each of its signers approves.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeApprovalPayload {
+    /// The cluster, as `id#genesis` from `GET /v1/status`.
+    pub cluster: String,
+    /// Latest time to submit it, ms since 1970; at most 7 days ahead.
+    pub expires_ms: u64,
+    /// The `number` of one of the `requests` of `GET /v1/approvers`.
+    pub request: u64,
+    /// The `change` of that request, unaltered.
+    pub change: Vec<String>,
+}
+
 /// The payload that replaces the list of approvers, type `application/vnd.pingward.approvers+json`.
 ///
 /// As many current approvers sign it as a policy needs. If there are none, the new list's own keys and threshold apply.
@@ -294,6 +309,9 @@ pub struct ApproversPayload {
     pub threshold: u32,
     /// The approvers, at most 16.
     pub keys: Vec<ApproverKey>,
+    /// What needs approvals besides policies: any of `compensations`, `payouts` and `settings`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub require: Vec<String>,
 }
 
 /// An approver in a signed list.

@@ -44,7 +44,7 @@ mod validators;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use alert_codes::{AlertCode, AlertScope};
-pub use approvals::{ApprovalsView, ApproverView, ApproversView, PolicyApproved};
+pub use approvals::{ApprovalsView, ApproverView, ApproversView, ChangeRequestView, PolicyApproved};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,

@@ -35,7 +35,10 @@ const PROGRAM_GROUPS: &[Group] = &[
         "See the network",
         &["nodes", "rounds", "rewards", "objections", "events", "changes", "forecast", "queue", "pool"],
     ),
-    ("For operators", &["bans", "payout", "compensate", "token", "operators", "cluster", "validators", "profile"]),
+    (
+        "For operators",
+        &["bans", "payout", "compensate", "approve", "token", "operators", "cluster", "validators", "profile"],
+    ),
     ("For authors of policies", &["policy", "check"]),
     ("Records and proofs", &["record", "statement", "verify", "audit"]),
     ("This program", &["version", "completions", "manpages"]),

@@ -13,12 +13,12 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-pub use answers::{approval_text, approvers_text};
+pub use answers::{approval_text, approvers_text, change_request_text};
 use api::payload::{Payload, PayloadKind};
 use api::problem::Code;
 use clap::Args;
 use futures_util::future::BoxFuture;
-use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
+use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE};
 use kernel::base::limits::{APPROVAL_MS, SIGNED_EXPIRY_MS};
 use kernel::{ClusterId, NodeId};
 use net::cluster_time::system_time_ms;
@@ -139,7 +139,7 @@ impl SignOptions {
         if !self.is_sign_only() {
             return Ok(signing.expires_ms());
         }
-        let is_approval = [APPROVAL_TYPE, APPROVERS_TYPE].contains(&kind.payload_type);
+        let is_approval = [APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE].contains(&kind.payload_type);
         let max_ms = if is_approval { APPROVAL_MS } else { SIGNED_EXPIRY_MS };
         match self.valid.unwrap_or(max_ms - CLOCK_MARGIN_MS) {
             valid_ms if valid_ms <= max_ms => Ok(signing.now_ms.saturating_add(valid_ms)),

@@ -86,6 +86,23 @@ impl From<ApprovalError> for Problem {
                 Self::new(Code::StaleApprovers, format!("the next list of approvers must have the version {next}"))
                     .with("next_version", next)
             }
+            ApprovalError::Requested { scope, number, signed, needed, missing } => {
+                let lack = Self::from(ApprovalError::TooFew { signed, needed, missing });
+                let detail = format!(
+                    "{scope} need approvers, so nothing was done; request {number} has too few {}",
+                    lack.detail
+                );
+                Self { detail, ..lack }
+                    .hint(format!(
+                        "approvers run `pingward approve {number} --key FILE`; then repeat this change within 7 days"
+                    ))
+                    .with("request", number)
+            }
+            ApprovalError::UnknownRequest => Self::of(Code::UnknownRequest),
+            ApprovalError::NeedsSocket => Self::new(Code::NeedsSocket, "no token may remove the approvers"),
+            ApprovalError::SuperByToken => {
+                Self::new(Code::NeedsSocket, "this cluster has approvers, so no token may admit a super")
+            }
         }
     }
 }

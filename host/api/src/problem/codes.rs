@@ -282,11 +282,17 @@ codes! {
         "it failed an admission check; it was not sent to the cluster, and the active policy stays",
         "correct the component or its config; `pingward policy check` runs the same checks without a node";
     NotApproved "not_approved" 409 "approvals are missing",
-        "fewer approvers have signed the policy, or the new list of approvers, than the cluster requires: nothing was done",
+        "fewer approvers have signed the policy, the change or the new list of approvers than the cluster requires: nothing was done",
         "ask the approvers that have not signed; they approve a policy with `pingward policy approve`";
     NotAnApprover "not_an_approver" 403 "the signer is not an approver",
         "a key that signed the approval is not in the list of approvers, or policies need no approval",
         "`pingward policy approvers` lists the keys; send the approval with only their signatures";
+    UnknownRequest "unknown_request" 404 "there is no such request",
+        "the change was made, its request has expired or was displaced by newer ones, or the signed words differ",
+        "`pingward policy approvers` lists the open requests; an operator opens one by attempting the change";
+    NeedsSocket "needs_socket" 403 "a token is not enough for this",
+        "the request could switch off approvals, so it needs the admin socket of a super: nothing was done",
+        "run the command on a super's machine, with `--config FILE` and without a token";
     StaleApprovers "stale_approvers" 409 "the list of approvers has another version",
         "the list changed after this one was signed, or `version` is not the next one: nothing was done",
         "look at the current list with `pingward policy approvers`, then make and sign the new one again";

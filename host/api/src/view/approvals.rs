@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use kernel::policies::PolicyRow;
-use kernel::policies::approval::Approver;
-use kernel::{Digest, State};
+use kernel::policies::approval::changes::ChangeRequest;
+use kernel::policies::approval::{Approver, Approvers};
+use kernel::{Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -32,6 +33,36 @@ pub struct ApproversView {
     pub keys: Vec<ApproverView>,
     /// The `version` that the next signed list must have.
     pub next_version: u64,
+    /// What needs approvals besides policies: any of `compensations`, `payouts` and `settings`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub require: Vec<String>,
+    /// The changes of these kinds that operators have asked for, oldest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub requests: Vec<ChangeRequestView>,
+}
+
+/// A change that lacked approvals. Once it has them, an operator sends it again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChangeRequestView {
+    /// Identifies the request.
+    pub number: u64,
+    /// The change in plain words: a summary, then the details.
+    pub change: Vec<String>,
+    /// When the request and its approvals expire, ms since 1970.
+    pub expires_ms: u64,
+    /// Its approvals.
+    pub approvals: ApprovalsView,
+}
+
+impl ChangeRequestView {
+    /// Describes a request with the approvals that count under this list.
+    pub fn of(request: &ChangeRequest, approvers: &Approvers) -> Self {
+        let ChangeRequest { number, lines, expires_ms, approvals } = request;
+        let approvals = ApprovalsView::among(approvals, approvers);
+        Self { number: *number, change: lines.clone(), expires_ms: *expires_ms, approvals }
+    }
 }
 
 impl ApproversView {
@@ -42,14 +73,19 @@ impl ApproversView {
             threshold: approvers.map_or(0, |approvers| approvers.threshold),
             keys: approvers.iter().flat_map(|approvers| &approvers.keys).map(Into::into).collect(),
             next_version: state.next_approvers_version(),
+            require: approvers.iter().flat_map(|it| it.scopes()).map(|scope| scope.name().into()).collect(),
+            requests: state
+                .change_requests(state.meta.stamp_ms)
+                .filter_map(|request| Some(ChangeRequestView::of(request, approvers?)))
+                .collect(),
         }
     }
 }
 
-/// The approvals of a policy. Only those of current approvers count.
+/// The approvals of a policy or a request. Only those of current approvers count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ApprovalsView {
-    /// Whether it has enough approvals to be activated.
+    /// Whether it has enough approvals.
     pub approved: bool,
     /// Number of approvals that it needs in all.
     pub threshold: u32,
@@ -62,15 +98,19 @@ pub struct ApprovalsView {
 impl ApprovalsView {
     /// The approvals of a policy, which need not be staged; `None` if policies need no approval.
     pub fn of(policy: &Digest, state: &State) -> Option<Self> {
-        let approvers = state.approvers()?;
-        let keys = || state.policies.get(policy).into_iter().flat_map(PolicyRow::approvals);
-        let has_signed = |approver: &&Approver| keys().any(|key| key == approver.key);
-        Some(Self {
-            approved: state.check_approved(policy).is_ok(),
+        let keys: Vec<NodeId> = state.policies.get(policy).into_iter().flat_map(PolicyRow::approvals).collect();
+        Some(Self::among(&keys, state.approvers()?))
+    }
+
+    fn among(keys: &[NodeId], approvers: &Approvers) -> Self {
+        let has_signed = |approver: &&Approver| keys.contains(&approver.key);
+        let signed: Vec<ApproverView> = approvers.keys.iter().filter(has_signed).map(Into::into).collect();
+        Self {
+            approved: signed.len() >= approvers.threshold as usize,
             threshold: approvers.threshold,
-            signed: approvers.keys.iter().filter(has_signed).map(Into::into).collect(),
+            signed,
             missing: approvers.keys.iter().filter(|approver| !has_signed(approver)).map(Into::into).collect(),
-        })
+        }
     }
 }
 

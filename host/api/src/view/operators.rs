@@ -19,6 +19,8 @@ pub struct OperatorView {
     pub expires_ms: Option<u64>,
     /// Whether the token has expired.
     pub expired: bool,
+    /// The named operator who added it, and with whose token it ends; null if there is none.
+    pub creator: Option<String>,
 }
 
 impl OperatorView {
@@ -30,6 +32,7 @@ impl OperatorView {
             added_ms: operator.added_ms,
             expires_ms: operator.expires_ms,
             expired: operator.is_expired(now_ms),
+            creator: operator.creator.clone(),
         }
     }
 }

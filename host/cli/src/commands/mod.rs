@@ -113,6 +113,7 @@ enum Command {
     #[command(subcommand, alias = "payouts")]
     Payout(operator::payout::Payout),
     Compensate(operator::compensate::Compensate),
+    Approve(operator::approve::ApproveChange),
     #[command(subcommand)]
     Cluster(operator::cluster::Cluster),
     Profile(operator::profile::Profile),
@@ -175,6 +176,7 @@ impl Command {
             Self::Policy(policy) => policy.run().map(done),
             Self::Payout(payout) => block_on(payout.run()).map(done),
             Self::Compensate(compensate) => block_on(compensate.run()).map(done),
+            Self::Approve(approve) => block_on(approve.run()).map(done),
             Self::Cluster(cluster) => block_on(cluster.run()).map(done),
             Self::Profile(profile) => block_on(profile.run()).map(done),
             Self::CompileComponent => Ok(policy::compile_for_parent()),

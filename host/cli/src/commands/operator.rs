@@ -2,6 +2,7 @@
 //! change log with their reason.
 
 mod approvals;
+pub mod approve;
 mod approvers;
 pub mod audit;
 pub mod backup;

@@ -1,16 +1,17 @@
 //! The answers to signed requests as text.
 
-use api::view::{ApproverView, ApproversView, PolicyApproved};
+use api::view::{ApproverView, ApproversView, ChangeRequestView, PolicyApproved};
 use kernel::base::envelope::{
-    APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use serde_json::Value;
 
+use super::summary::scopes_text;
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::owner::{claim, keys, maintenance, object, payout_address, retire, transfer};
-use crate::text::{Columns, field, pairs};
+use crate::text::{Columns, field, pairs, time};
 
 /// The text that the command which prepared the request would have printed.
 pub(super) fn answer_text(payload_type: &str, answer: &Value) -> Result<String, Failure> {
@@ -24,15 +25,33 @@ pub(super) fn answer_text(payload_type: &str, answer: &Value) -> Result<String, 
         KEY_REPLACEMENT_TYPE => keys::replacement_text(&decode(answer)?, None),
         PAYOUT_ADDRESS_TYPE => payout_address::payout_address_text(&decode(answer)?),
         APPROVAL_TYPE => approval_text(&decode(answer)?),
+        CHANGE_APPROVAL_TYPE => change_request_text(&decode(answer)?),
         APPROVERS_TYPE => approvers_text(&decode(answer)?),
         _ => format!("{answer:#}\n"),
     })
 }
 
+fn names(approvers: &[ApproverView]) -> String {
+    field(&approvers.iter().map(|approver| approver.name.clone()).collect::<Vec<_>>())
+}
+
+/// A request with its approvals.
+pub fn change_request_text(request: &ChangeRequestView) -> String {
+    let approvals = &request.approvals;
+    let state = if approvals.approved { "an operator can repeat the change now" } else { "it needs more" };
+    pairs(&[
+        ("request", field(&request.number)),
+        ("change", field(&request.change.first().cloned())),
+        ("approvals", format!("{} of {}: {state}", approvals.signed.len(), approvals.threshold)),
+        ("signed", names(&approvals.signed)),
+        ("not signed", names(&approvals.missing)),
+        ("expires", time(request.expires_ms)),
+    ])
+}
+
 /// A policy with its approvals.
 pub fn approval_text(answer: &PolicyApproved) -> String {
     let approvals = &answer.approvals;
-    let names = |approvers: &[ApproverView]| field(&approvers.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
     let state = if approvals.approved { "it can be activated" } else { "it cannot be activated yet" };
     pairs(&[
         ("slot", field(&answer.slot)),
@@ -52,5 +71,8 @@ pub fn approvers_text(answer: &ApproversView) -> String {
     }
     let mut columns = Columns::new(&["name", "key"]);
     answer.keys.iter().for_each(|approver| columns.row([approver.name.clone(), approver.key.clone()]));
-    format!("a policy needs the approval of {} of these keys\n{}{next}", answer.threshold, columns.text("no keys"))
+    let requests: String =
+        answer.requests.iter().map(|request| format!("\n{}", change_request_text(request))).collect();
+    let (threshold, keys, scopes) = (answer.threshold, columns.text("no keys"), field(&scopes_text(&answer.require)));
+    format!("a policy needs the approval of {threshold} of these keys\n{keys}they approve {scopes}\n{next}{requests}")
 }

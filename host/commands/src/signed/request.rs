@@ -108,6 +108,11 @@ impl Request {
         Ok(request)
     }
 
+    /// The request in plain words, as `sign` shows it.
+    pub fn text(&self) -> String {
+        super::sign::requests_text(std::slice::from_ref(self))
+    }
+
     /// The keys that have signed.
     pub(super) fn signers(&self) -> impl Iterator<Item = NodeId> {
         self.proof.signers()

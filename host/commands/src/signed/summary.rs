@@ -4,14 +4,15 @@
 //! and shows every field; a payload with an unknown or repeated field is refused.
 
 use api::payload::{
-    ApprovalPayload, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload,
-    MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload, TransferPayload,
+    ApprovalPayload, ApproversPayload, ChangeApprovalPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload,
+    MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload,
+    TransferPayload,
 };
 use kernel::base::envelope::{
-    APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
-use kernel::base::limits::APPROVERS;
+use kernel::base::limits::{APPROVERS, SETTING_CHANGES};
 use kernel::points::address::PayoutAddress;
 use serde::de::DeserializeOwned;
 
@@ -35,6 +36,11 @@ fn parse<P: DeserializeOwned>(payload: &[u8]) -> Result<P, String> {
 
 fn node_row(node: Option<String>) -> (&'static str, String) {
     ("node", node.unwrap_or_else(|| "the node whose key signs".into()))
+}
+
+/// What needs approvals under a list with this `require`.
+pub(super) fn scopes_text(require: &[String]) -> String {
+    if require.is_empty() { "only policies".into() } else { format!("policies, {}", require.join(", ")) }
 }
 
 impl Summary {
@@ -117,17 +123,28 @@ impl Summary {
                 let title = "Approve a policy: its component with its config";
                 Self::new(title, vec![("slot", slot), ("policy", policy)], cluster, None, expires_ms)
             }
+            CHANGE_APPROVAL_TYPE => {
+                let ChangeApprovalPayload { cluster, expires_ms, request, change } = parse(payload)?;
+                if change.len() > SETTING_CHANGES {
+                    return Err(format!("the change has more than {SETTING_CHANGES} lines"));
+                }
+                let names = std::iter::once("change").chain(std::iter::repeat(""));
+                let rows = names.zip(change).chain([("request", request.to_string())]).collect();
+                Self::new("Let an operator make this change once", rows, cluster, None, expires_ms)
+            }
             APPROVERS_TYPE => {
-                let ApproversPayload { cluster, expires_ms, version, threshold, keys } = parse(payload)?;
+                let ApproversPayload { cluster, expires_ms, version, threshold, keys, require } = parse(payload)?;
                 if keys.len() > APPROVERS {
                     return Err(format!("the list has more than {APPROVERS} approvers"));
                 }
                 let title = match threshold {
-                    0 => "Let policies decide without any approval".into(),
-                    _ => format!("Replace the approvers: each policy then needs {threshold} of these {}", keys.len()),
+                    0 => "Let policies and all other changes pass without any approval".into(),
+                    _ => format!("Replace the approvers: each approval then needs {threshold} of these {}", keys.len()),
                 };
                 let approvers = keys.into_iter().map(|key| ("approver", format!("{} {}", key.key, key.name)));
-                let rows = approvers.chain([("version", version.to_string())]).collect();
+                let rows = approvers
+                    .chain([("they approve", scopes_text(&require)), ("version", version.to_string())])
+                    .collect();
                 Self::new(title, rows, cluster, None, expires_ms)
             }
             _ => return Err(format!("this release cannot show a request of the type `{payload_type}`")),

@@ -31,6 +31,8 @@ pub const KEY_REPLACEMENT_TYPE: &str = "application/vnd.pingward.key-replacement
 pub const PAYOUT_ADDRESS_TYPE: &str = "application/vnd.pingward.payout-address+json";
 /// An approver's consent to a policy.
 pub const APPROVAL_TYPE: &str = "application/vnd.pingward.approval+json";
+/// An approver's consent to a compensation, a payout or a change of settings.
+pub const CHANGE_APPROVAL_TYPE: &str = "application/vnd.pingward.change-approval+json";
 /// A new list of the keys that approve policies.
 pub const APPROVERS_TYPE: &str = "application/vnd.pingward.approvers+json";
 /// A user's record.

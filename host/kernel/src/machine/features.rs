@@ -86,6 +86,8 @@
 //! From level 6 on:
 //!
 //! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
+//! - Other [`changes`](crate::policies::approval::changes) than policies can need approvals. A removed key keeps its owner, and
+//!   a token ends with the token that created it.
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 //! - A member that was not seen since an outage of the supers leaves the queue without a strike. See
 //!   [`goodbye`](crate::members::goodbye). Reports name the members that a super rejected.

@@ -23,6 +23,7 @@ use crate::points::ledger::Wallet;
 use crate::points::payout::Payout;
 use crate::points::statement::StatementLink;
 use crate::policies::approval::Approvers;
+use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::decide::{Slot, Tariff};
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
@@ -174,6 +175,9 @@ pub struct Meta {
     /// `None` until policies first need approval.
     #[n(41)]
     pub approvers: Option<Approvers>,
+    /// The changes that wait for approvals, oldest first; `None` if there are none, as always below [`FeatureLevel::SIX`].
+    #[n(49)]
+    pub change_requests: Option<Vec<ChangeRequest>>,
     /// The keys of members that are replaced at the next settlement, each with its successor; `None` if there are none.
     #[n(42)]
     pub key_replacements: Option<Vec<(NodeId, NodeId)>>,

@@ -1,8 +1,8 @@
 //! Which keys may become members: invitations, direct admissions, and keys that are refused for good. See
 //! `protocol.md#joining`.
 //!
-//! Invariants: closing a network keeps its members. The terms of an invitation apply only to a new member, so no invitation
-//! can give a member's points another owner.
+//! Invariants: closing a network keeps its members. The terms of an invitation apply only to a new member, and a removed key
+//! returns with the owner that it had. No operator can therefore give a member's points another owner.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -15,9 +15,12 @@ use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::checks::service::Endpoint;
 use crate::members::owner::key::OwnerKey;
 use crate::operator::operate::Decision;
+use crate::points::address::PayoutAddress;
 use crate::points::ledger::Wallet;
 use crate::supers::permits::{Permit, TrustedRole};
-use crate::{ChangeSubject, Digest, Effects, FeatureLevel, Join, NodeId, Rejection, Reply, RowWrite, Settings, State};
+use crate::{
+    ChangeSubject, Digest, Effects, FeatureLevel, Join, NodeId, Points, Rejection, Reply, RowWrite, Settings, State,
+};
 
 /// The names of the values of `cluster.admission`, in the order of their numbers.
 pub const ADMISSION_NAMES: [&str; 2] = ["open", "invited"];
@@ -75,6 +78,19 @@ pub enum KeyStatus {
     },
 }
 
+/// What stays of a removed member, in the wallet of its key.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FormerMember {
+    /// Ms since 1970.
+    #[n(0)]
+    pub removed_ms: u64,
+    /// `None` if its own key owned its points.
+    #[n(1)]
+    pub owner: Option<OwnerKey>,
+    #[n(2)]
+    pub payout_address: Option<PayoutAddress>,
+}
+
 /// Why a key may not be a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AdmissionError {
@@ -124,7 +140,7 @@ impl fmt::Display for AdmissionError {
 }
 
 impl Terms {
-    fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let class = (self.class != 0).then(|| format!(", class {}", self.class));
         let owner = self.owner.map(|owner| format!(", owner {owner}"));
         let endpoint = self.endpoint.as_ref().map(|endpoint| format!(", endpoint {endpoint}"));
@@ -217,16 +233,59 @@ impl State {
         }
     }
 
+    /// Stores the owner of a member that is about to be removed. A key that has neither earned nor signed anything has no pay
+    /// to protect, and keys cost nothing, so it leaves no trace.
+    pub(crate) fn remember_owner(&mut self, node: NodeId, fx: &mut Effects) {
+        let Some(member) = self.members.get(&node).filter(|_| self.has_level(FeatureLevel::SIX)) else { return };
+        let data = member.profile.owner();
+        if data.is_none() && member.hot.claimed == Points::ZERO {
+            return;
+        }
+        // All requests of the owner have expired, so its sequence can begin again.
+        let owner = data.and_then(|data| data.key.as_ref());
+        let owner = owner.map(|owner| OwnerKey { is_accepted: owner.is_accepted, ..OwnerKey::new(owner.key) });
+        let former =
+            FormerMember { removed_ms: self.meta.stamp_ms, owner, payout_address: member.payout_address().cloned() };
+        self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), fx);
+    }
+
+    /// Gives a key that was a member before the owner and the payout address that it had then, whatever its terms say.
+    /// The caller stores the profile.
+    pub(crate) fn restore_owner(&mut self, node: NodeId, fx: &mut Effects) {
+        let Some(FormerMember { owner, payout_address, .. }) = self.former_member(&node).cloned() else { return };
+        self.change_wallet(node, |wallet| wallet.former = None, fx);
+        let Some(member) = self.members.get_mut(&node) else { return };
+        if owner.is_some() || payout_address.is_some() || member.profile.owner().is_some() {
+            let data = member.profile.owner.get_or_insert_default();
+            (data.key, data.payout_address) = (owner, payout_address);
+        }
+    }
+
+    fn former_member(&self, key: &NodeId) -> Option<&FormerMember> {
+        self.wallets.get(key)?.former.as_deref()
+    }
+
     pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>, fx: &mut Effects) {
+        self.change_wallet(key, |wallet| wallet.status = status.map(Box::new), fx);
+    }
+
+    fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), fx: &mut Effects) {
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(key).or_insert(empty);
-        wallet.status = status.map(Box::new);
+        change(wallet);
         fx.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
     }
 
-    fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
+    pub(crate) fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
         if terms.owner.is_some_and(|owner| Some(&owner) == node || NodeId::checked(owner.0).is_err()) {
             return Err(Rejection::Malformed { what: "the owner: name a valid key other than the node's".into() });
+        }
+        let former = node.and_then(|node| self.former_member(node));
+        let former_owner = former.map(|former| former.owner.as_ref().map(|owner| owner.key));
+        if terms.owner.is_some() && former_owner.is_some_and(|owner| owner != terms.owner) {
+            let what = "the owner: this key was a member, and keeps the owner that it had; admit it without one, then its \
+                        owner can run `pingward owner set`";
+            return Err(Rejection::Malformed { what: what.into() });
         }
         let nobody = NodeId([0; 32]);
         terms.endpoint.as_ref().map_or(Ok(()), |endpoint| self.check_endpoint(node.unwrap_or(&nobody), endpoint))

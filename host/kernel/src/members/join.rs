@@ -259,6 +259,9 @@ impl State {
         if let Some(terms) = terms {
             self.apply_terms(join, terms, fx);
         }
+        if new {
+            self.restore_owner(join.node, fx);
+        }
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
         let number = member.profile.number;
         let was_out = member.hot.queue_state.is_out();

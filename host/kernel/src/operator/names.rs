@@ -4,9 +4,13 @@
 //!
 //! Invariant: a command in the name of an operator takes effect only if that operator has the role for it at that place in
 //! the log. A super that is behind therefore cannot let a revoked token decide.
+//!
+//! From feature level 6 on, no token outlives the named token that created it. That covers operators, and the join tokens of
+//! supers and validators. An invitation grants no right over the cluster, and stays.
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
@@ -49,6 +53,9 @@ pub struct NamedOperator {
     /// The end of the token's validity, ms since 1970; `None` = never.
     #[n(4)]
     pub expires_ms: Option<u64>,
+    /// The named operator who added it; always `None` below [`FeatureLevel::SIX`].
+    #[n(5)]
+    pub creator: Option<String>,
 }
 
 impl NamedOperator {
@@ -106,6 +113,12 @@ impl State {
         }
     }
 
+    /// The named operator whose token limits the tokens that the current command creates.
+    pub(crate) fn creator(&self, fx: &Effects) -> Option<&NamedOperator> {
+        let (name, _) = fx.author.as_ref()?.operator.as_ref().filter(|_| self.has_level(FeatureLevel::SIX))?;
+        self.operators().find(|operator| operator.name == *name)
+    }
+
     /// Adds an operator, or replaces one whose token has expired. Repeating it changes nothing.
     pub(crate) fn add_operator(
         &mut self,
@@ -130,29 +143,39 @@ impl State {
         if self.operators().filter(|other| other.name != name).count() >= OPERATORS {
             return Err(Rejection::Full { what: format!("the list of operators: at most {OPERATORS}; revoke one") });
         }
+        let (creator, latest_ms) = self.creator(fx).map(|creator| (creator.name.clone(), creator.expires_ms)).unzip();
+        let asked_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
+        let expires_ms = asked_ms.into_iter().chain(latest_ms.flatten()).min();
         let all = self.meta.operators.get_or_insert_default();
         all.retain(|other| other.name != name);
-        let expires_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
-        all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms });
+        all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms, creator });
         all.sort_by(|a, b| a.name.cmp(&b.name));
         decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), fx);
         Ok(Reply::Changed { count: 1 })
     }
 
+    /// Revokes an operator, and all tokens that stem from it. The reply counts the operators.
     pub(crate) fn revoke_operator(
         &mut self,
         name: &str,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let role = self.operators().find(|operator| operator.name == name).map(|operator| operator.role);
-        let role = role.ok_or(Rejection::Operator(OperatorError::UnknownName))?;
-        self.meta.operators.take_if(|all| {
-            all.retain(|operator| operator.name != name);
-            all.is_empty()
-        });
-        decision.log_change(ChangeSubject::OperatorRevoked(name.into()), role.name().into(), "revoked".into(), fx);
-        Ok(Reply::Changed { count: 1 })
+        let first = self.operators().find(|operator| operator.name == name).cloned();
+        let mut revoked = Vec::from([first.ok_or(Rejection::Operator(OperatorError::UnknownName))?]);
+        let mut count = 0;
+        while let Some(NamedOperator { name, role, .. }) = revoked.pop() {
+            self.meta.operators.take_if(|all| {
+                all.retain(|operator| operator.name != name);
+                all.is_empty()
+            });
+            decision.log_change(ChangeSubject::OperatorRevoked(name.clone()), role.name().into(), "revoked".into(), fx);
+            let name = Some(name);
+            self.revoke_permits(|permit| permit.creator == name, decision, fx);
+            revoked.extend(self.operators().filter(|operator| operator.creator == name).cloned());
+            count += 1;
+        }
+        Ok(Reply::Changed { count })
     }
 }
 

@@ -36,7 +36,8 @@ impl State {
             self.require_level(level)?;
         }
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
-        match &operate.operation {
+        let request = self.require_consent(&operate.operation, decision, fx)?;
+        let reply = match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
             Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
@@ -62,6 +63,7 @@ impl State {
             }
             Operation::RevokeOperator(name) => self.revoke_operator(name, decision, fx),
             Operation::SetApprovers(proof) => self.set_approvers(proof, decision, fx),
+            Operation::ResetApprovers => self.reset_approvers(decision, fx),
             Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
             Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
             &Operation::Activate { slot, policy, round } => {
@@ -87,7 +89,11 @@ impl State {
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
+        }?;
+        if let Some(number) = request {
+            self.close_request(number);
         }
+        Ok(reply)
     }
 
     fn activate_by_operator(

@@ -1,7 +1,9 @@
 //! The properties of each operation, in one table. A new operation does not compile until it has a complete row.
 
 use crate::members::admission::Terms;
+use crate::policies::approval::Scope;
 use crate::policies::decide::Slot;
+use crate::supers::permits::TrustedRole;
 use crate::{Digest, FeatureLevel, NodeId, Operation};
 
 /// What the code around an operation must know about it, apart from its effect.
@@ -13,6 +15,7 @@ pub struct Properties {
     pub level: RequiredLevel,
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
+    pub consent: Consent,
 }
 
 /// The lowest role that may make a decision. [`role_for`](crate::State::role_for) resolves the cases
@@ -63,9 +66,23 @@ pub enum AfterRestore {
     Undone,
 }
 
+/// Who must agree to an operation, besides an operator with the role. The approvals of a policy belong to the policy, and are
+/// checked wherever it becomes active.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    Nobody,
+    /// The approvers, if their list has this scope. [`changes`](crate::policies::approval::changes) has the words that they sign.
+    Approvers(Scope),
+    /// The request must come over the admin socket of a super.
+    Socket,
+    /// See [`check_admits_supers`](crate::State::check_admits_supers).
+    AdmitsSuper,
+}
+
 impl Operation {
     pub fn properties(&self) -> Properties {
         use AfterRestore::{Kept, Undone};
+        use Consent::{AdmitsSuper, Approvers, Nobody, Socket};
         use InDispute::{Allowed, Refused};
         use RequiredLevel::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
@@ -74,11 +91,13 @@ impl Operation {
         let [any, one, two, three, four, five] = [0, 1, 2, 3, 4, 5].map(FeatureLevel);
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
-        let (role, target, level, in_dispute, after_restore) = match self {
-            Self::AcceptRound => (Admin, None, Assumed(any), Allowed, Kept),
-            Self::RewindTime { .. } | Self::ConfirmTime => (Admin, None, Enforced(five), Allowed, Kept),
+        // An owner chooses where the pay goes.
+        let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
+        let (role, target, level, in_dispute, after_restore, consent) = match self {
+            Self::AcceptRound => (Admin, None, Assumed(any), Allowed, Kept, Nobody),
+            Self::RewindTime { .. } | Self::ConfirmTime => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
-                (Admin, Some(Settings), Assumed(any), Allowed, Kept)
+                (Admin, Some(Settings), Assumed(any), Allowed, Kept, Approvers(Scope::Settings))
             }
 
             Self::AcceptMoves(slot)
@@ -86,37 +105,51 @@ impl Operation {
             | Self::EmergencyActivate { slot, .. }
             | Self::Rollback(slot)
             | Self::SetBuiltin { slot, .. }
-            | Self::SetShadow { slot, .. } => (Admin, Some(Policies(*slot)), Assumed(slot.level()), Allowed, Kept),
-            Self::StoreFilePolicy { slot, .. } => (Admin, Some(Policies(*slot)), Enforced(slot.level()), Allowed, Kept),
-            Self::SetApprovers(_) => (Admin, None, Enforced(five), Allowed, Kept),
+            | Self::SetShadow { slot, .. } => {
+                (Admin, Some(Policies(*slot)), Assumed(slot.level()), Allowed, Kept, Nobody)
+            }
+            Self::StoreFilePolicy { slot, .. } => {
+                (Admin, Some(Policies(*slot)), Enforced(slot.level()), Allowed, Kept, Nobody)
+            }
+            Self::SetApprovers(_) => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
+            Self::ResetApprovers => (Admin, None, Enforced(FeatureLevel::SIX), Allowed, Kept, Socket),
 
-            Self::Ban { .. } => (Operator, None, Assumed(any), Allowed, Kept),
-            Self::LiftNodes(_) | Self::LiftPolicy { .. } => (Operator, None, Assumed(any), Allowed, Kept),
-            Self::AnswerObjection { number: None, .. } => (Operator, None, Assumed(three), Allowed, Kept),
-            Self::AnswerObjection { number: Some(_), .. } => (Operator, None, Assumed(five), Allowed, Kept),
-            Self::SetClass { node, .. } => (Operator, Some(Class(*node)), Assumed(any), Allowed, Kept),
-            Self::ApproveEndpoint { .. } => (Admin, None, Enforced(five), Allowed, Kept),
-            Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => (Admin, None, Assumed(two), Allowed, Kept),
-            Self::Invite { terms, .. } => (with_terms(terms, Operator), None, Enforced(five), Allowed, Undone),
-            Self::Admit { node, terms } => (with_terms(terms, ByKey(*node)), None, Enforced(five), Allowed, Kept),
-            Self::Expel(_) => (Operator, None, Enforced(five), Allowed, Kept),
+            Self::Ban { .. } => (Operator, None, Assumed(any), Allowed, Kept, Nobody),
+            Self::LiftNodes(_) | Self::LiftPolicy { .. } => (Operator, None, Assumed(any), Allowed, Kept, Nobody),
+            Self::AnswerObjection { number: None, .. } => (Operator, None, Assumed(three), Allowed, Kept, Nobody),
+            Self::AnswerObjection { number: Some(_), .. } => (Operator, None, Assumed(five), Allowed, Kept, Nobody),
+            Self::SetClass { node, .. } => (Operator, Some(Class(*node)), Assumed(any), Allowed, Kept, Nobody),
+            Self::ApproveEndpoint { .. } => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
+            Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
+                (Admin, None, Assumed(two), Allowed, Kept, Nobody)
+            }
+            Self::Invite { terms, .. } => {
+                (with_terms(terms, Operator), None, Enforced(five), Allowed, Undone, for_owner(terms))
+            }
+            Self::Admit { node, terms } => {
+                (with_terms(terms, ByKey(*node)), None, Enforced(five), Allowed, Kept, for_owner(terms))
+            }
+            Self::Expel(_) => (Operator, None, Enforced(five), Allowed, Kept, Nobody),
 
-            Self::Compensate(_) => (Admin, None, Assumed(any), Allowed, Kept),
-            Self::CompensateOnce { .. } => (Admin, None, Assumed(one), Allowed, Kept),
-            Self::ClosePayout { .. } => (Admin, None, Enforced(five), Refused, Kept),
+            Self::Compensate(_) => (Admin, None, Assumed(any), Allowed, Kept, Approvers(Scope::Compensations)),
+            Self::CompensateOnce { .. } => (Admin, None, Assumed(one), Allowed, Kept, Approvers(Scope::Compensations)),
+            Self::ClosePayout { .. } => (Admin, None, Enforced(five), Refused, Kept, Approvers(Scope::Payouts)),
 
             Self::AddValidator(_) | Self::RemoveValidator(_) => {
-                (Admin, Some(Validators), Assumed(any), Allowed, Undone)
+                (Admin, Some(Validators), Assumed(any), Allowed, Undone, Nobody)
             }
-            Self::RetryBatch(_) => (Admin, None, Assumed(any), Allowed, Undone),
-            Self::StoreGroupChange { .. } => (Admin, None, Assumed(two), Allowed, Undone),
-            Self::IssuePermit { .. } => (Admin, None, Assumed(four), Allowed, Undone),
-            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(four), Allowed, Kept),
-            Self::UsePermit { .. } => (Admin, None, Assumed(four), Allowed, Kept),
-            Self::AddOperator { .. } => (Admin, None, Enforced(five), Allowed, Undone),
-            Self::RevokeOperator(_) => (Admin, None, Assumed(five), Allowed, Kept),
+            Self::RetryBatch(_) => (Admin, None, Assumed(any), Allowed, Undone, Nobody),
+            Self::StoreGroupChange { .. } => (Admin, None, Assumed(two), Allowed, Undone, Nobody),
+            Self::IssuePermit { role: TrustedRole::Super, .. } => {
+                (Admin, None, Assumed(four), Allowed, Undone, AdmitsSuper)
+            }
+            Self::IssuePermit { .. } => (Admin, None, Assumed(four), Allowed, Undone, Nobody),
+            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(four), Allowed, Kept, Nobody),
+            Self::UsePermit { .. } => (Admin, None, Assumed(four), Allowed, Kept, Nobody),
+            Self::AddOperator { .. } => (Admin, None, Enforced(five), Allowed, Undone, Nobody),
+            Self::RevokeOperator(_) => (Admin, None, Assumed(five), Allowed, Kept, Nobody),
         };
-        Properties { role, target, level, in_dispute, after_restore }
+        Properties { role, target, level, in_dispute, after_restore, consent }
     }
 
     /// The feature level that the cluster must have reached before a super proposes this operation.

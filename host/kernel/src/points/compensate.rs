@@ -3,8 +3,9 @@
 //!
 //! A compensation may have a key. A repeated key is refused, so that a file that is sent twice is paid once.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::data::Type;
@@ -14,7 +15,7 @@ use crate::base::limits::{COMPENSATION_KEYS, COMPENSATION_POINTS, COMPENSATIONS}
 use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, Compensation, Digest, Effects, FeatureLevel, LedgerLine, LineKind, Points, Rejection, Reply,
+    ChangeSubject, Compensation, Digest, Effects, FeatureLevel, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
     RoundId, State,
 };
 
@@ -75,7 +76,54 @@ fn total(lines: &[Compensation]) -> Points {
     lines.iter().fold(Points::ZERO, |sum, line| sum.plus(line.points))
 }
 
+/// The key that the command line sends with these lines. It does not depend on their order.
+pub fn content_key(lines: &[Compensation]) -> String {
+    content_key_for(lines, lines.iter().map(|line| line.node))
+}
+
+/// Clusters store the keys of earlier releases, so the hashed text must stay the same.
+fn content_key_for(lines: &[Compensation], nodes: impl Iterator<Item = NodeId>) -> String {
+    let text = |(line, node): (&Compensation, NodeId)| {
+        let (points, reason, round) = (line.points.0, serde_json::Value::from(line.reason.as_str()), line.round.0);
+        format!(r#"{{"node":"{node}","points":{points},"reason":{reason},"round":{round}}}"#)
+    };
+    let mut texts: Vec<String> = lines.iter().zip(nodes).map(text).collect();
+    texts.sort();
+    Digest::of(texts.join("\n").as_bytes()).to_string()
+}
+
 impl State {
+    /// The digest under which the cluster knows a client's key. A [`content_key`] changes with the keys of the nodes, so for lines
+    /// that were paid to earlier keys of the same members, this is the digest of that payment.
+    pub fn compensation_key(&self, lines: &[Compensation], key: &str) -> Digest {
+        let given = Digest::of(key.as_bytes());
+        let former: Vec<&[(NodeId, u64)]> =
+            lines.iter().map(|line| self.members.get(&line.node).map_or(&[][..], |it| it.former_keys())).collect();
+        let replacements: BTreeSet<u64> = former.iter().copied().flatten().map(|(_, time_ms)| *time_ms).collect();
+        if replacements.is_empty() || key != content_key(lines) {
+            return given;
+        }
+        let paid = &self.meta.compensated.0;
+        // A payment had the keys from before the next replacement. One in the same ms may have come before or after it.
+        let times = paid.iter().flat_map(|paid| [paid.now_ms, paid.now_ms.saturating_add(1)]);
+        let ends: BTreeSet<u64> = times.filter_map(|ms| replacements.range(ms..).next().copied()).collect();
+        let digest_before = |end_ms: u64| {
+            let nodes = lines.iter().zip(&former).map(|(line, former)| {
+                former.iter().find(|(_, time_ms)| *time_ms >= end_ms).map_or(line.node, |(node, _)| *node)
+            });
+            Digest::of(content_key_for(lines, nodes).as_bytes())
+        };
+        ends.into_iter().map(digest_before).find(|key| paid.iter().any(|paid| paid.key == *key)).unwrap_or(given)
+    }
+
+    /// Returns the sum of a compensation that can be paid.
+    pub(crate) fn check_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> Result<Points, Rejection> {
+        self.check_compensation_key(lines, key)?;
+        lines.iter().try_for_each(|line| self.check_compensation_line(line))?;
+        let sum = total(lines);
+        self.check_compensation_total(sum).map(|()| sum)
+    }
+
     /// Checks a compensation without paying it.
     pub fn preview_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> CompensationPreview {
         let total = total(lines);
@@ -129,10 +177,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        self.check_compensation_key(lines, key)?;
-        lines.iter().try_for_each(|line| self.check_compensation_line(line))?;
-        let sum = total(lines);
-        self.check_compensation_total(sum)?;
+        let sum = self.check_compensation(lines, key)?;
         for line in lines {
             let Some(member) = self.members.get_mut(&line.node) else { continue };
             let paid = self.meta.issue(&mut member.hot, line.points);
@@ -167,8 +212,35 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
     use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::signed::tests::id;
     use crate::{Command, Operation, Settings};
+
+    #[test]
+    fn the_same_lines_are_paid_once_whichever_keys_the_members_had() {
+        let mut world = World::with_keys(&[1, 2]);
+        world.submit(OWNER_TYPE, &[1, 9], &format!(r#""sequence":1,"node":"{}","owner":"{}""#, id(1), id(9))).unwrap();
+        let line = |key, points| Compensation {
+            node: id(key),
+            points: Points(points),
+            round: RoundId(1),
+            reason: "a \"b\"".into(),
+        };
+        let released = format!(r#"{{"node":"{}","points":5,"reason":"a \"b\"","round":1}}"#, id(1));
+        assert_eq!(content_key(&[line(1, 5)]), Digest::of(released.as_bytes()).to_string());
+        let pays = |world: &mut World, lines: [Compensation; 2]| {
+            let key = world.state.compensation_key(&lines, &content_key(&lines));
+            world.operate("", Operation::CompensateOnce { key, lines: lines.into() }).reply.is_ok()
+        };
+        for (old, new) in [(1, 3), (3, 4)] {
+            assert!(pays(&mut world, [line(old, old.into()), line(2, 7)]));
+            let fields = format!(r#""sequence":{new},"node":"{}","new_key":"{}""#, id(old), id(new));
+            world.submit(KEY_REPLACEMENT_TYPE, &[9, new], &fields).unwrap();
+            world.settle(&SimulatedRound::default());
+        }
+        assert_eq!([1, 3, 4].map(|points| pays(&mut world, [line(2, 7), line(4, points)])), [false, false, true]);
+    }
 
     #[test]
     fn a_preview_names_each_line_that_would_be_refused_and_changes_nothing() {

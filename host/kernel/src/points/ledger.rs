@@ -10,7 +10,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{CLAIMS_ROUND, POINTS};
-use crate::members::admission::KeyStatus;
+use crate::members::admission::{FormerMember, KeyStatus};
 use crate::members::owner::key::KeyError;
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
@@ -63,6 +63,9 @@ pub struct Wallet {
     /// Set if the key is admitted, expelled or replaced. The wallet then stays even if it is empty.
     #[n(4)]
     pub status: Option<Box<KeyStatus>>,
+    /// Set if the key was that of a member that is removed. From feature level 6 on.
+    #[n(5)]
+    pub former: Option<Box<FormerMember>>,
 }
 
 /// The last transfer of a wallet, with its answer for retries.

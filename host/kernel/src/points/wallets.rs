@@ -39,6 +39,7 @@ impl State {
     /// Moves the points and the retirement of a member to its wallet, before the member is removed.
     pub(crate) fn move_to_wallet(&mut self, node: NodeId, fx: &mut Effects) {
         self.claim_earned(node, "the node was removed", fx);
+        self.remember_owner(node, fx);
         let Some(retirement) = self.members.get(&node).and_then(Member::retirement) else { return };
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(node).or_insert(empty);
@@ -46,24 +47,27 @@ impl State {
         fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
     }
 
-    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last, and
-    /// those with a [`KeyStatus`].
+    /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last,
+    /// those with a [`KeyStatus`], and those of the latest former members.
     pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
         let is_expired = |wallet: &Wallet| {
             let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);
             !can_be_retried
                 && wallet.empty_since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= EMPTY_WALLET_MS)
         };
-        let (mut dropped, mut retired, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut dropped, mut retired, mut replaced, mut former) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (key, wallet) in self.wallets.iter().filter(|(_, wallet)| is_expired(wallet)) {
             match (wallet.status.as_deref(), wallet.retired_ms) {
                 (Some(KeyStatus::Admitted(_) | KeyStatus::Expelled { .. }), _) => {}
                 (Some(KeyStatus::Replaced { time_ms, .. }), _) => replaced.push((*time_ms, *key)),
                 (None, Some(retired_ms)) => retired.push((retired_ms, *key)),
-                (None, None) => dropped.push(*key),
+                (None, None) => match &wallet.former {
+                    Some(member) => former.push((member.removed_ms, *key)),
+                    None => dropped.push(*key),
+                },
             }
         }
-        for (mut keys, limit) in [(retired, RETIRED_KEYS), (replaced, KEY_STATUSES)] {
+        for (mut keys, limit) in [(retired, RETIRED_KEYS), (replaced, KEY_STATUSES), (former, KEY_STATUSES)] {
             if let Some(surplus @ 1..) = keys.len().checked_sub(limit) {
                 keys.sort_unstable();
                 dropped.extend(keys.iter().take(surplus).map(|(_, key)| *key));

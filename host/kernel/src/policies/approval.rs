@@ -1,7 +1,9 @@
 //! Approvals: a cluster can require that k of n named keys sign a policy before it decides. See `protocol.md#approvals`.
 //!
+//! The list can extend that to other [`changes`].
+//!
 //! Invariants: while approvals are required, no policy becomes active without them, by any way. The list of keys changes only
-//! with k signatures of the keys in it.
+//! with k signatures of the keys in it, or over the admin socket of a super.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -15,10 +17,28 @@ use crate::base::limits::{APPROVAL_MS, APPROVERS};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::signed::Proof;
+use crate::supers::permits::TrustedRole;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, PolicyEventKind, PolicyStep,
-    Rejection, Reply, RoundId, RowWrite, State, is_name,
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, PolicyEventKind,
+    PolicyStep, Rejection, Reply, RoundId, RowWrite, State, is_name,
 };
+
+pub mod changes;
+
+crate::named_enum! {
+    /// A kind of change that can need approvals, as policies always do.
+    #[derive(PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Scope {
+        #[n(0)]
+        Compensations = "compensations",
+        /// Closes and returns of payouts, and the owners that an operator names for new members.
+        #[n(1)]
+        Payouts = "payouts",
+        #[n(2)]
+        Settings = "settings",
+    }
+}
 
 /// The keys that approve policies.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -31,6 +51,9 @@ pub struct Approvers {
     pub threshold: u32,
     #[n(2)]
     pub keys: Vec<Approver>,
+    /// What needs approvals besides policies; always `None` below [`FeatureLevel::SIX`].
+    #[n(3)]
+    pub scopes: Option<Vec<Scope>>,
 }
 
 /// A key that approves policies, with the name of its holder.
@@ -45,11 +68,13 @@ pub struct Approver {
 /// See [`Command::Approve`](crate::Command::Approve).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approval {
+    /// The slot of a policy; `None` for a [`changes::ChangeRequest`], from feature level 6 on.
     #[n(0)]
-    pub slot: Slot,
+    pub slot: Option<Slot>,
+    /// The digest of the policy, or the [`changes::request_digest`].
     #[n(1)]
-    pub policy: Digest,
-    /// Latest time to submit it, ms since 1970. An approval that is stored does not expire.
+    pub subject: Digest,
+    /// Latest time to submit it, ms since 1970. The stored approval of a policy does not expire.
     #[n(2)]
     pub expires_ms: u64,
     /// Time set by the leader, ms since 1970.
@@ -61,6 +86,13 @@ pub struct Approval {
     /// The super that proposed it; set by the leader.
     #[n(5)]
     pub via: Option<NodeId>,
+}
+
+impl Approval {
+    /// The feature level from which all supers know it.
+    pub const fn level(&self) -> FeatureLevel {
+        if self.slot.is_some() { FeatureLevel::FIVE } else { FeatureLevel::SIX }
+    }
 }
 
 /// Why an approval or a list of approvers is refused.
@@ -87,21 +119,59 @@ pub enum ApprovalError {
         #[n(0)]
         next: u64,
     },
+    /// The change waits for approvals, as the request with this number.
+    #[n(240)]
+    Requested {
+        #[n(0)]
+        scope: Scope,
+        #[n(1)]
+        number: u64,
+        #[n(2)]
+        signed: u32,
+        #[n(3)]
+        needed: u32,
+        #[n(4)]
+        missing: Vec<String>,
+    },
+    /// No open request has this number and these words.
+    #[n(241)]
+    UnknownRequest,
+    /// Only the admin socket of a super may ask for this.
+    #[n(242)]
+    NeedsSocket,
+    /// The cluster has approvers, so a token admits no super.
+    #[n(243)]
+    SuperByToken,
 }
 
 impl Approvers {
+    /// What needs approvals besides policies.
+    pub fn scopes(&self) -> &[Scope] {
+        self.scopes.as_deref().unwrap_or_default()
+    }
+
     /// The approvers among these keys.
     pub fn among(&self, keys: impl Iterator<Item = NodeId> + Clone) -> impl Iterator<Item = &Approver> {
         self.keys.iter().filter(move |approver| keys.clone().any(|key| key == approver.key))
     }
 
-    fn check_signed(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Result<(), Rejection> {
+    /// If too few approvers are among these keys: how many are, how many are needed, and the names of the others.
+    fn shortfall(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Option<(u32, u32, Vec<String>)> {
         let signed: Vec<&Approver> = self.among(keys).collect();
-        if signed.len() >= self.threshold as usize {
-            return Ok(());
-        }
         let missing = self.keys.iter().filter(|approver| !signed.contains(approver)).map(|a| a.name.clone()).collect();
-        Err(Rejection::Approval(ApprovalError::TooFew { signed: signed.len() as u32, needed: self.threshold, missing }))
+        (signed.len() < self.threshold as usize).then_some((signed.len() as u32, self.threshold, missing))
+    }
+
+    fn check_signed(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Result<(), Rejection> {
+        let Some((signed, needed, missing)) = self.shortfall(keys) else { return Ok(()) };
+        Err(Rejection::Approval(ApprovalError::TooFew { signed, needed, missing }))
+    }
+
+    /// The approvers among the earlier signers and those of a proof, and the names of the new ones.
+    fn add_signers(&self, earlier: impl Iterator<Item = NodeId> + Clone, proof: &Proof) -> (Vec<NodeId>, String) {
+        let is_new = |approver: &&Approver| earlier.clone().all(|key| key != approver.key);
+        let names: Vec<&str> = self.among(proof.signers()).filter(is_new).map(|a| a.name.as_str()).collect();
+        (self.among(earlier.chain(proof.signers())).map(|approver| approver.key).collect(), names.join(", "))
     }
 
     fn check_signers(&self, proof: &Proof) -> Result<(), Rejection> {
@@ -139,7 +209,9 @@ impl Approvers {
 
     fn describe(&self) -> String {
         let keys: Vec<_> = self.keys.iter().map(|approver| format!("{} ({})", approver.name, approver.key)).collect();
-        if keys.is_empty() { "none".into() } else { format!("{} of {}", self.threshold, keys.join(", ")) }
+        let scopes: Vec<_> = self.scopes().iter().map(|scope| scope.name()).collect();
+        let also = if scopes.is_empty() { String::new() } else { format!("; also for {}", scopes.join(", ")) };
+        if keys.is_empty() { "none".into() } else { format!("{} of {}{also}", self.threshold, keys.join(", ")) }
     }
 }
 
@@ -178,11 +250,16 @@ impl State {
 
     /// Whether an approval adds a signer. Supers call this before they propose it, so that repeats stay out of the log.
     pub fn check_approval(&self, approval: &Approval) -> Result<bool, Rejection> {
-        self.require_level(FeatureLevel::FIVE)?;
+        self.require_level(approval.level())?;
         self.approvers().unwrap_or(&Approvers::default()).check_signers(&approval.proof)?;
-        let row = self.policies.get(&approval.policy).filter(|row| row.slot == approval.slot);
-        let row = row.ok_or(Rejection::UnknownPolicy)?;
-        if approval.proof.signers().all(|signer| row.approvals().any(|key| key == signer)) {
+        let earlier: Vec<NodeId> = match approval.slot {
+            Some(slot) => {
+                let row = self.policies.get(&approval.subject).filter(|row| row.slot == slot);
+                row.ok_or(Rejection::UnknownPolicy)?.approvals().collect()
+            }
+            None => self.approved_request(approval)?.approvals.clone(),
+        };
+        if approval.proof.signers().all(|signer| earlier.contains(&signer)) {
             return Ok(false);
         }
         check_expiry(approval.expires_ms, self.meta.stamp_ms.max(approval.now_ms)).map(|()| true)
@@ -193,16 +270,13 @@ impl State {
         if !self.check_approval(approval)? {
             return Ok(Reply::Done);
         }
-        let Approval { slot, policy, .. } = *approval;
+        let Approval { slot: Some(slot), subject: policy, .. } = *approval else {
+            return self.approve_change(approval, fx);
+        };
         let (Some(approvers), Some(row)) = (&self.meta.approvers, self.policies.get_mut(&policy)) else {
             return Err(Rejection::UnknownPolicy);
         };
-        let is_new = |approver: &&Approver| row.approvals().all(|key| key != approver.key);
-        let names: Vec<&str> =
-            approvers.among(approval.proof.signers()).filter(is_new).map(|a| a.name.as_str()).collect();
-        let detail = names.join(", ");
-        let keys =
-            approvers.among(row.approvals().chain(approval.proof.signers())).map(|approver| approver.key).collect();
+        let (keys, detail) = approvers.add_signers(row.approvals(), &approval.proof);
         (row.approvals, row.unused_since) = (Some(keys), self.meta.settled);
         fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
         let change =
@@ -226,7 +300,9 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let Ok((new, expires_ms)) = proof.approvers(&self.meta.cluster) else {
+        // Earlier releases cannot read a list with scopes.
+        let is_known = |(new, _): &(Approvers, u64)| new.scopes.is_none() || self.has_level(FeatureLevel::SIX);
+        let Some((new, expires_ms)) = proof.approvers(&self.meta.cluster).ok().filter(is_known) else {
             return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
         };
         if self.meta.approvers.as_ref() == Some(&new) {
@@ -242,6 +318,22 @@ impl State {
         let from = self.meta.approvers.take().unwrap_or_default().describe();
         decision.log_change(ChangeSubject::Approvers, from, new.describe(), fx);
         self.meta.approvers = Some(new);
+        if self.check_admits_supers(AuthMethod::Token).is_err() {
+            self.revoke_permits(
+                |permit| (permit.role, permit.by) == (TrustedRole::Super, AuthMethod::Token),
+                decision,
+                fx,
+            );
+        }
+        Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Removes the list without its signatures, with the requests that its keys have approved.
+    pub(crate) fn reset_approvers(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+        let Some(from) = self.approvers().map(Approvers::describe) else { return Ok(Reply::Changed { count: 0 }) };
+        decision.log_change(ChangeSubject::Approvers, from, "none; reset without their signatures".into(), fx);
+        self.meta.approvers = Some(Approvers { version: self.next_approvers_version(), ..Approvers::default() });
+        self.meta.change_requests = None;
         Ok(Reply::Changed { count: 1 })
     }
 

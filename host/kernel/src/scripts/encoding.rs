@@ -131,6 +131,7 @@ fn the_encoding_of_rows_does_not_change() {
                 transfer: None,
                 retired_ms: None,
                 status: None,
+                former: None,
             }),
             "94f3e3eb",
         ),

@@ -7,7 +7,7 @@ use alloc::string::String;
 use minicbor::{Decode, Encode};
 
 use super::Proof;
-use crate::base::envelope::{APPROVAL_TYPE, CLAIM_TYPE, TRANSFER_TYPE};
+use crate::base::envelope::{APPROVAL_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, TRANSFER_TYPE};
 use crate::base::limits::{FORGERIES, FORGERY_ALERT_MS};
 use crate::{ChangeLogEntry, ChangeSubject, Command, Digest, Effects, FeatureLevel, NodeId, Rejection, RoundId, State};
 
@@ -51,7 +51,8 @@ impl Command {
         } else if let Self::Owner(request) = self {
             (request.action.payload_type(), request.proof.as_deref(), request.now_ms, request.key)
         } else if let Self::Approve(approval) = self {
-            (APPROVAL_TYPE, Some(&approval.proof), approval.now_ms, None)
+            let payload_type = if approval.slot.is_some() { APPROVAL_TYPE } else { CHANGE_APPROVAL_TYPE };
+            (payload_type, Some(&approval.proof), approval.now_ms, None)
         } else {
             return None;
         };

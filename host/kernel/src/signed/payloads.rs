@@ -3,6 +3,7 @@
 //! A change of what is accepted here changes `apply`, and needs a new feature level.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -12,12 +13,13 @@ use serde::de::DeserializeOwned;
 
 use super::{Proof, ProofError, check_cluster};
 use crate::base::envelope::{
-    APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use crate::base::text::decode;
 use crate::members::owner::{OwnerAction, OwnerRequest};
-use crate::policies::approval::{Approval, Approver, Approvers};
+use crate::policies::approval::changes::request_digest;
+use crate::policies::approval::{Approval, Approver, Approvers, Scope};
 use crate::records::record::Record;
 use crate::{Amount, Claim, ClusterId, Command, Digest, NodeId, Transfer};
 
@@ -74,12 +76,28 @@ struct ApprovalPayload {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+struct ChangeApprovalPayload {
+    cluster: String,
+    expires_ms: u64,
+    request: u64,
+    change: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ApproversPayload {
     cluster: String,
     expires_ms: u64,
     version: u64,
     threshold: u32,
     keys: Vec<NamedKey>,
+    #[serde(default, deserialize_with = "not_null")]
+    require: Option<Vec<String>>,
+}
+
+/// Earlier releases refuse the field with any value, so `null` must not look like its absence.
+fn not_null<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Vec<String>>, D::Error> {
+    Vec::deserialize(field).map(Some)
 }
 
 #[derive(Deserialize)]
@@ -153,9 +171,15 @@ impl Proof {
             }
             APPROVAL_TYPE => {
                 let ApprovalPayload { cluster, expires_ms, slot, policy } = parse(&self.payload)?;
-                let slot = slot.parse().map_err(|error| invalid("slot", error))?;
-                let policy = policy.parse().map_err(|error| invalid("policy", error))?;
-                let approval = Approval { slot, policy, expires_ms, now_ms, proof: self.clone(), via: None };
+                let slot = Some(slot.parse().map_err(|error| invalid("slot", error))?);
+                let subject = policy.parse().map_err(|error| invalid("policy", error))?;
+                let approval = Approval { slot, subject, expires_ms, now_ms, proof: self.clone(), via: None };
+                (cluster, Command::Approve(Box::new(approval)))
+            }
+            CHANGE_APPROVAL_TYPE => {
+                let ChangeApprovalPayload { cluster, expires_ms, request, change } = parse(&self.payload)?;
+                let subject = request_digest(request, &change);
+                let approval = Approval { slot: None, subject, expires_ms, now_ms, proof: self.clone(), via: None };
                 (cluster, Command::Approve(Box::new(approval)))
             }
             _ => {
@@ -223,11 +247,15 @@ impl Proof {
     /// Verifies the signatures of a new list of approvers, and returns the list with the payload's expiry.
     pub fn approvers(&self, cluster: &ClusterId) -> Result<(Approvers, u64), ProofError> {
         self.verify(APPROVERS_TYPE)?;
-        let ApproversPayload { cluster: named, expires_ms, version, threshold, keys } = parse(&self.payload)?;
+        let ApproversPayload { cluster: named, expires_ms, version, threshold, keys, require } = parse(&self.payload)?;
         check_cluster(named, cluster)?;
         let approver = |NamedKey { name, key }| Ok(Approver { name, key: parse_key("keys", &key)? });
         let keys = keys.into_iter().map(approver).collect::<Result<_, _>>()?;
-        Ok((Approvers { version, threshold, keys }, expires_ms))
+        let scope = |name: &String| {
+            Scope::parse(name).ok_or_else(|| invalid("require", "expected compensations, payouts or settings"))
+        };
+        let scopes = require.map(|names| names.iter().map(scope).collect::<Result<BTreeSet<_>, _>>()).transpose()?;
+        Ok((Approvers { version, threshold, keys, scopes: scopes.map(Vec::from_iter) }, expires_ms))
     }
 }
 

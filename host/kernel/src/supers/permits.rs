@@ -8,6 +8,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
@@ -59,6 +60,9 @@ pub struct Permit {
     /// Set if the role is that of a follower.
     #[n(6)]
     pub invitation: Option<Invitation>,
+    /// The named operator with whose token it ends; `None` for an invitation, and below feature level 6.
+    #[n(7)]
+    pub creator: Option<String>,
 }
 
 /// A node that asks to join.
@@ -190,8 +194,12 @@ impl State {
             return Err(Rejection::Full { what: format!("the list of join tokens: at most {PERMITS}; revoke one") });
         }
         self.drop_expired_permits();
-        let expires_ms = decision.now_ms.saturating_add(valid_ms);
-        let permit = Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation };
+        let creator = self.creator(fx).filter(|_| invitation.is_none());
+        let latest_ms = creator.and_then(|creator| creator.expires_ms).unwrap_or(u64::MAX);
+        let expires_ms = decision.now_ms.saturating_add(valid_ms).min(latest_ms);
+        let creator = creator.map(|creator| creator.name.clone());
+        let permit =
+            Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation, creator };
         self.meta.permits.get_or_insert_default().push(permit);
         decision.log_change(ChangeSubject::Permit(digest), String::new(), text, fx);
         Ok(Reply::Changed { count: 1 })
@@ -207,6 +215,19 @@ impl State {
         self.drop_expired_permits();
         decision.log_change(ChangeSubject::PermitRevoked(digest), String::new(), "revoked".to_string(), fx);
         Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Revokes the permits that match and can still be used.
+    pub(crate) fn revoke_permits(
+        &mut self,
+        matches: impl Fn(&Permit) -> bool,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) {
+        let usable = self.permits(decision.now_ms).filter(|permit| !permit.is_spent && matches(permit));
+        for digest in usable.map(|permit| permit.digest).collect::<Vec<_>>() {
+            let _exists = self.revoke_permit(digest, decision, fx);
+        }
     }
 
     /// Gives a permit to its applicant. A validator joins in the same step; for a super, the group changes afterwards.

@@ -98,6 +98,8 @@ impl State {
         self.meta.leader = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
+        // An approval may have been used after the backup was made.
+        self.meta.change_requests = None;
         // A permit may have been used, and any token revoked, after the backup was made.
         (self.meta.permits, self.meta.operators, self.meta.forgeries) = (None, None, None);
         self.meta.seats = Vec::from([SeatRow {

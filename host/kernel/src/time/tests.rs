@@ -212,6 +212,7 @@ fn a_short_start_with_a_wrong_clock_does_no_lasting_harm() {
         transfer: Some(last),
         retired_ms: None,
         status: None,
+        former: None,
     };
     cluster.world.restore([RowWrite::Wallet(from, Some(empty))]);
     let (key, class) = (Digest::of(b"key"), Operation::SetClass { node: node("A"), class: 1 });

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 use api::header::Header;
 use api::payload::{
-    All, ApprovalPayload, ApproversPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload, MaintenanceEndPayload,
-    MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload, TransferPayload,
+    All, ApprovalPayload, ApproversPayload, ChangeApprovalPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload,
+    MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload,
+    TransferPayload,
 };
 use api::problem;
 use api::problem::ProblemView;
@@ -51,6 +52,7 @@ use utoipa::{OpenApi as _, PartialSchema as _};
         KeyReplacementPayload,
         PayoutAddressPayload,
         ApprovalPayload,
+        ChangeApprovalPayload,
         ApproversPayload,
         Header,
         EventData,

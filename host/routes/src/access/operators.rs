@@ -50,6 +50,7 @@ pub async fn operators(
 /// Adds a named operator, whose token is valid on all supers.
 ///
 /// `pingward operators add` creates the token and calls this route. The name of an expired token is free again.
+/// The new token expires no later than the named token that adds it.
 #[utoipa::path(post, path = "/v1/operators", tag = "operator", request_body = AddOperator,
     responses((status = 201, body = OperatorView), (status = 409, description = "operator_exists")))]
 pub async fn add_operator(
@@ -69,6 +70,8 @@ pub async fn add_operator(
 }
 
 /// Revokes an operator's token on all supers, and frees the name.
+///
+/// The operators and the join tokens for supers and validators that stem from it end too. `changed` counts the operators.
 #[utoipa::path(delete, path = "/v1/operators/{name}", tag = "operator", request_body = Reason,
     params(("name" = String, Path, description = "Name of the operator")),
     responses((status = 200, body = Changed), (status = 404, description = "unknown_operator")))]

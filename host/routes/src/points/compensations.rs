@@ -71,9 +71,12 @@ pub async fn compensate(
         return Err(Problem::new(Code::BadJson, format!("key: 1 to {REASON_BYTES} bytes")));
     }
     // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
-    let supports_keys =
-        app.read(app.await_linearizable().await?, |state| state.has_level(FeatureLevel::ONE)).await?.body;
-    let content_key = body.key.filter(|_| supports_keys).map(|key| Digest::of(key.as_bytes()));
+    let key = body.key;
+    let find_key = move |state: &Cluster| {
+        (key.filter(|_| state.has_level(FeatureLevel::ONE)).map(|key| state.compensation_key(&lines, &key)), lines)
+    };
+    let (content_key, lines) =
+        app.read_limited(app.await_linearizable().await?, &app.capacity.lists, find_key).await?.body;
     if body.dry_run {
         let preview = move |state: &Cluster| compensation_dry_run(state, &lines, content_key);
         let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;

@@ -1,18 +1,18 @@
 //! The keys that approve policies, and their approvals.
 
 use api::envelope::Envelope;
-use api::payload::{ApprovalPayload, ApproversPayload, Payload as _};
+use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload, Payload as _};
 use api::problem::{Code, Problem};
-use api::request::SetApprovers;
-use api::view::{ApprovalsView, ApproversView, PolicyApproved, non_empty};
+use api::request::{Reason, SetApprovers};
+use api::view::{ApprovalsView, ApproversView, ChangeRequestView, PolicyApproved, non_empty};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::policies::approval::Approval;
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
-use kernel::{Command, Digest, Operation, Rejection};
-use rest::input::{BODY_BYTES, QueryParams, ReadQuery, body, parse_object};
+use kernel::{Command, Digest, FeatureLevel, Operation, Rejection};
+use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery, body, parse_object};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -20,7 +20,7 @@ use crate::operate::apply_change;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::signed::{read_command, unexpected_command, verify};
 
-/// Returns the keys that approve policies, and how many of them must sign.
+/// Returns the approvers, what they must sign, and the changes that wait for them.
 #[utoipa::path(get, path = "/v1/approvers", tag = "read", params(ReadQuery),
     responses((status = 200, body = ApproversView)))]
 pub async fn approvers(
@@ -44,7 +44,10 @@ pub async fn set_approvers(
 ) -> Result<ChangeResponse<ApproversView>, Problem> {
     let body = parse_object(&body(request, BODY_BYTES).await?);
     let SetApprovers { envelope, reason } = body.map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
-    let (proof, _) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
+    let (proof, (list, _)) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
+    if list.scopes.is_some() {
+        app.require_level(FeatureLevel::SIX).await?;
+    }
     apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
         if problem.code != Code::NotApproved {
             return problem;
@@ -52,6 +55,20 @@ pub async fn set_approvers(
         Problem { detail: format!("the new list of approvers has too few {}", problem.detail), ..problem }
             .hint("let more of them sign the same list with `pingward sign FILE --key KEY`, then submit it again")
     })?;
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
+}
+
+/// Removes the approvers without their signatures, for a list that is wrong or whose keys are lost.
+///
+/// Only the admin socket may ask for this. The next list counts as a first one.
+#[utoipa::path(delete, path = "/v1/approvers", tag = "operator", request_body = Reason,
+    responses((status = 200, body = ApproversView), (status = 403, description = "needs_socket")))]
+pub async fn reset_approvers(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<Reason>,
+) -> Result<ChangeResponse<ApproversView>, Problem> {
+    apply_change(&app, by, body.reason, Operation::ResetApprovers).await?;
     Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
 }
 
@@ -64,19 +81,10 @@ pub async fn set_approvers(
         (status = 404, description = "unknown_policy")))]
 pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeResponse<PolicyApproved>, Problem> {
     let command = read_command(&app, request, ApprovalPayload::KIND).await?;
-    let Command::Approve(approval) = command else { return Err(unexpected_command(&command)) };
-    let (slot, policy) = (approval.slot, approval.policy);
-    // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
-    let check = move |state: &Cluster| match state.check_approval(&approval) {
-        Ok(is_new) => Ok(is_new.then_some(approval)),
-        Err(rejection) => Err(explain(rejection, &approval, state)),
-    };
-    if let Some(approval) = app.read(app.await_linearizable().await?, check).await?.body? {
-        app.part.group.propose(Command::Approve(approval)).await??;
-    }
+    let Approval { slot, subject: policy, .. } = store_approval(&app, command).await?;
     let approved = app.read_changed(move |state| {
         Some(PolicyApproved {
-            slot: slot.name().into(),
+            slot: slot?.name().into(),
             digest: policy.to_string(),
             name: non_empty(&state.policies.get(&policy)?.description.name),
             approvals: ApprovalsView::of(&policy, state)?,
@@ -86,13 +94,44 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
     Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownPolicy))?))
 }
 
+/// Approves a request in the name of each signer.
+///
+/// A change that lacks approvals is refused with `not_approved` and the number of its `request`. With enough approvals, the
+/// same change passes once.
+#[utoipa::path(post, path = "/v1/change-approvals", tag = "signed",
+    request_body(content = Envelope, description = "The payload is a ChangeApprovalPayload, type application/vnd.pingward.change-approval+json"),
+    responses((status = 200, body = ChangeRequestView), (status = 403, description = "not_an_approver"),
+        (status = 404, description = "unknown_request")))]
+pub async fn approve_change(
+    State(app): State<App>,
+    request: Request,
+) -> Result<ChangeResponse<ChangeRequestView>, Problem> {
+    let approval = store_approval(&app, read_command(&app, request, ChangeApprovalPayload::KIND).await?).await?;
+    let approved = app.read_changed(move |state| {
+        Some(ChangeRequestView::of(state.approved_request(&approval).ok()?, state.approvers()?))
+    });
+    Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownRequest))?))
+}
+
+async fn store_approval(app: &App, command: Command) -> Result<Approval, Problem> {
+    let Command::Approve(approval) = command else { return Err(unexpected_command(&command)) };
+    let checked = approval.clone();
+    // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
+    let check =
+        move |state: &Cluster| state.check_approval(&checked).map_err(|rejection| explain(rejection, &checked, state));
+    if app.read(app.await_linearizable().await?, check).await?.body? {
+        app.part.group.propose(Command::Approve(approval.clone())).await??;
+    }
+    Ok(*approval)
+}
+
 fn explain(rejection: Rejection, approval: &Approval, state: &Cluster) -> Problem {
     let problem = Problem::of_signed(rejection, approval.expires_ms);
     if state.approvers().is_none() {
-        Problem::new(Code::NotAnApprover, "this cluster has no approvers, so its policies need no approval")
+        Problem::new(Code::NotAnApprover, "this cluster has no approvers, so nothing needs an approval")
             .hint("`pingward policy approvers set` names the keys that approve policies")
-    } else if problem.code == Code::UnknownPolicy {
-        Problem::new(Code::UnknownPolicy, format!("{} is not staged in the slot {}", approval.policy, approval.slot))
+    } else if let (Code::UnknownPolicy, Some(slot)) = (problem.code, approval.slot) {
+        Problem::new(Code::UnknownPolicy, format!("{} is not staged in the slot {slot}", approval.subject))
             .hint("an admin stages the policy first; then send the same approval again")
     } else {
         problem

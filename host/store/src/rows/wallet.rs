@@ -43,6 +43,7 @@ mod tests {
             transfer: None,
             retired_ms: None,
             status: None,
+            former: None,
         }
     }
 

@@ -5,8 +5,8 @@ use api::header::Header;
 use api::payload::PayloadKind;
 use commands::signed::Request;
 use kernel::base::envelope::{
-    APPROVAL_TYPE, APPROVERS_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE,
-    OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use kernel::records::record::Record;
 use kernel::signed::Proof;
@@ -31,6 +31,7 @@ fn payloads() -> Vec<(&'static str, String)> {
         (PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed" })),
         (PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "node": node, "address": null })),
         (APPROVAL_TYPE, json!({ "slot": "ban", "policy": Digest::of(b"policy").to_string() })),
+        (CHANGE_APPROVAL_TYPE, json!({ "request": 7, "change": ["Close the payout march", "no price"] })),
         (APPROVERS_TYPE, json!({ "version": 1, "threshold": 1, "keys": [{ "name": "ada", "key": node }] })),
     ];
     assert!(PayloadKind::ALL.iter().all(|kind| all.iter().any(|(name, _)| *name == kind.payload_type)));

@@ -29,6 +29,8 @@ impl Sentence {
                 policies(kind, text)
             }
             S::Approvers => policies("approvers", format!("changed the approvers: {from} → {to}")),
+            S::RequestOpened(number) => access("request", format!("asked for approvals of request {number}: {to}")),
+            S::RequestApproved(number) => access("request", format!("request {number} was approved: {to}")),
             S::Setting(key) => settings("setting", format!("set {key}: {from} → {to}")),
 
             S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),

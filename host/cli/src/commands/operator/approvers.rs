@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use api::payload::{ApproverKey, ApproversPayload};
 use api::problem::Code;
+use api::request::Reason;
 use api::view::ApproversView;
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
@@ -12,14 +14,17 @@ use commands::options::source::ReadOptions;
 use commands::options::values::{public_key, reason};
 use commands::signed::{SignOptions, approvers_text};
 use commands::text::note;
+use http::Method;
 use kernel::base::limits::APPROVERS;
-use kernel::policies::approval::Approver;
+use kernel::policies::approval::{Approver, Scope};
 
 use super::operators::holder_name;
 
-const ROUTE: &str = "/v1/approvers";
+pub const ROUTE: &str = "/v1/approvers";
+/// The value of `--require` that every list includes.
+const POLICIES: &str = "policies";
 
-/// Show or change the keys that must approve a policy before it decides
+/// Show or change the keys that must approve policies and other changes
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -40,12 +45,28 @@ enum ApproversChange {
     Set(SetApprovers),
     /// Stop requiring approvals; as many approvers must sign this as a policy needs
     None(Signatures),
+    Reset(Reset),
+}
+
+/// Remove a wrong list, or one whose keys are lost, without its signatures
+///
+/// Run this on a super's machine: it needs the admin socket, and no token is accepted. The change log shows it. Nothing
+/// needs approvals until you set a new list, so first revoke a stolen token.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward policy approvers reset --reason \"keys lost\" --config super-1/node.toml")]
+struct Reset {
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason)]
+    reason: String,
+    #[command(flatten)]
+    connection: ConnectionOptions,
 }
 
 /// Replace the list of approvers
 ///
 /// As many current approvers must sign the list as a policy needs; for the first list, its own keys sign. Only an admin
-/// can submit it. The active policies stay active.
+/// can submit it. The active policies stay active. While there are approvers, only an admin socket admits supers.
 ///
 /// If the keys are on several machines, write the list with --sign-only. Each approver adds a signature with
 /// `pingward sign`, and an admin sends the file with `pingward submit`.
@@ -60,6 +81,9 @@ struct SetApprovers {
     /// Each approver's name and public key, as `pingward key show` prints it
     #[arg(value_name = "NAME=KEY", required = true, value_parser = approver)]
     approvers: Vec<Approver>,
+    /// What they must approve, separated by commas; policies always count. The default is what the current list requires
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = scope())]
+    require: Option<Vec<String>>,
     #[command(flatten)]
     signatures: Signatures,
 }
@@ -84,21 +108,25 @@ struct Signatures {
 impl Approvers {
     pub async fn run(self) -> Result<(), Failure> {
         match self.change {
-            Some(ApproversChange::Set(SetApprovers { threshold, approvers, signatures })) => {
+            Some(ApproversChange::Set(SetApprovers { threshold, approvers, require, signatures })) => {
                 check_list(threshold, &approvers)?;
                 if threshold as usize == approvers.len() {
-                    note("warning: if one of these keys is lost, neither a policy nor this list can be changed again");
+                    note("warning: if one of these keys is lost, only `pingward policy approvers reset` helps");
                 }
-                signatures.send(threshold, &approvers).await
+                signatures.send(threshold, &approvers, require).await
             }
-            Some(ApproversChange::None(signatures)) => signatures.send(0, &[]).await,
+            Some(ApproversChange::None(signatures)) => signatures.send(0, &[], Some(Vec::new())).await,
+            Some(ApproversChange::Reset(Reset { reason, connection })) => {
+                let answer = connection.operator_api()?.send(Method::DELETE, ROUTE, &Reason { reason }).await?;
+                connection.output.show(&answer, approvers_text)
+            }
             None => self.source.output().show(&self.source.api()?.get(ROUTE).await?, approvers_text),
         }
     }
 }
 
 impl Signatures {
-    async fn send(self, threshold: u32, approvers: &[Approver]) -> Result<(), Failure> {
+    async fn send(self, threshold: u32, approvers: &[Approver], require: Option<Vec<String>>) -> Result<(), Failure> {
         let Self { key, next_version, reason, sign, connection } = self;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
         let api =
@@ -111,6 +139,16 @@ impl Signatures {
             }
             None => api.read::<ApproversView>(ROUTE).await?.next_version,
         };
+        // Replacing a key must not end a protection by accident.
+        let mut require = match require {
+            Some(require) => require,
+            None if sign.is_offline() => {
+                note("this list requires approvals only for policies; --require names more");
+                Vec::new()
+            }
+            None => api.read::<ApproversView>(ROUTE).await?.require,
+        };
+        require.retain(|scope| scope != POLICIES);
         let signing = sign.context(&api).await?;
         let entry = |approver: &Approver| ApproverKey { name: approver.name.clone(), key: approver.key.to_string() };
         let request = sign.prepare(&signing, &signers, |expires_ms| ApproversPayload {
@@ -119,6 +157,7 @@ impl Signatures {
             version,
             threshold,
             keys: approvers.iter().map(entry).collect(),
+            require,
         })?;
         if sign.write(std::slice::from_ref(&request), connection.output)? {
             note("more approvers sign it with `pingward sign FILE --key KEY`; only an admin can submit it");
@@ -129,6 +168,10 @@ impl Signatures {
     }
 }
 
+fn scope() -> PossibleValuesParser {
+    PossibleValuesParser::new([POLICIES].into_iter().chain(Scope::ALL.map(Scope::name)))
+}
+
 fn approver(text: &str) -> Result<Approver, String> {
     let (name, key) =
         text.split_once('=').ok_or("write NAME=KEY, with the public key from `pingward key show FILE`")?;
@@ -137,7 +180,7 @@ fn approver(text: &str) -> Result<Approver, String> {
 
 /// Finds mistakes before people are asked for their signatures. The cluster checks the list again.
 fn check_list(threshold: u32, approvers: &[Approver]) -> Result<(), Failure> {
-    let list = kernel::policies::approval::Approvers { version: 0, threshold, keys: approvers.into() };
+    let list = kernel::policies::approval::Approvers { version: 0, threshold, keys: approvers.into(), scopes: None };
     list.check().map_err(|_| {
         let count = approvers.len();
         Failure::usage(

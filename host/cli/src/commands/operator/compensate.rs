@@ -17,7 +17,9 @@ use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
 use http::Method;
-use kernel::Digest;
+use kernel::base::limits::APPROVAL_NODES;
+use kernel::points::compensate::content_key;
+use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
 const ROUTE: &str = "/v1/compensations";
@@ -68,7 +70,7 @@ impl Compensate {
         for line in &lines {
             payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
-        let points: i128 = payments.iter().map(|payment| i128::from(payment.points)).sum();
+        let points: i128 = payments.iter().map(|payment| i128::from(payment.points.0)).sum();
         let (points, count) = (pluralize(&points, "point", "points"), pluralize(&lines.len(), "line", "lines"));
         self.confirm.ask(&format!("Pay {points} in {count}? This cannot be undone."))?;
         let message = |answer: &Compensated| {
@@ -96,6 +98,9 @@ impl Compensate {
                 Err(failure) => return Err(failure),
             }
         }
+        // A request for approvals names only some of these lines, so approvers compare the digest.
+        let is_long = payments.len() > APPROVAL_NODES;
+        let digest = if is_long { format!("digest of the lines: {}\n", content_key(&payments)) } else { String::new() };
         let mut answer = if payments.is_empty() {
             to_json(&CompensationDryRun::default())
         } else {
@@ -112,7 +117,7 @@ impl Compensate {
         rows.extend(refused.into_iter().map(|(line, why)| Row::unknown_node(line, why)));
         rows.sort_by_key(|row| row.line.number);
         let accepted = all_refused.is_none() && rows.iter().all(|row| row.checked.refused.is_none());
-        let text = dry_run_text(&rows, points, all_refused.as_deref());
+        let text = digest + &dry_run_text(&rows, points, all_refused.as_deref());
         if let Some(answer) = answer.as_object_mut() {
             let lines = rows.into_iter().map(|row| with_place(row.json, row.line, &self.location(row.line)));
             answer.insert("accepted".into(), accepted.into());
@@ -125,8 +130,15 @@ impl Compensate {
         format!("{}:{}", self.file.display(), line.number)
     }
 
-    fn body(&self, lines: Vec<CompensateLine>) -> CompensateBody {
-        let key = (!self.again).then(|| compensation_key(&lines));
+    fn body(&self, payments: Vec<Compensation>) -> CompensateBody {
+        let key = (!self.again).then(|| content_key(&payments));
+        let line = |Compensation { node, points, round, reason }| CompensateLine {
+            node: node.to_string(),
+            points: points.0,
+            round: round.0,
+            reason: Some(reason),
+        };
+        let lines = payments.into_iter().map(line).collect();
         CompensateBody { lines, reason: self.reason.clone(), key, dry_run: false }
     }
 }
@@ -156,14 +168,9 @@ impl<'a> Row<'a> {
 }
 
 /// A line for the API, with the key of its node.
-async fn payment(api: &ApiClient, line: &Line) -> Result<CompensateLine, Failure> {
+async fn payment(api: &ApiClient, line: &Line) -> Result<Compensation, Failure> {
     let node = resolve::node(api, &line.node).await?;
-    Ok(CompensateLine {
-        node: node.to_string(),
-        points: line.points,
-        round: line.round,
-        reason: Some(line.reason.clone()),
-    })
+    Ok(Compensation { node, points: Points(line.points), round: RoundId(line.round), reason: line.reason.clone() })
 }
 
 /// Adds a line's place in the file to a row of the answer.
@@ -193,34 +200,9 @@ fn dry_run_text(rows: &[Row], points: i64, all_refused: Option<&str>) -> String 
     format!("{}{summary}\n", columns.text("no lines"))
 }
 
-/// The key that prevents a double payment. It depends on the nodes, points, rounds and reasons, not on the file's name
-/// or the order of its lines.
-fn compensation_key(lines: &[CompensateLine]) -> String {
-    let mut lines: Vec<String> = lines.iter().map(|line| to_json(line).to_string()).collect();
-    lines.sort();
-    Digest::of(lines.join("\n").as_bytes()).to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_order_of_lines_does_not_change_the_compensation_key() {
-        let line = |node: &str, points: i64| CompensateLine {
-            node: node.into(),
-            points,
-            round: 1,
-            reason: Some("ours".into()),
-        };
-        // The cluster stores the keys of earlier releases, so the hashed text must stay the same.
-        let hashed = br#"{"node":"a","points":1,"reason":"ours","round":1}"#;
-        assert_eq!(compensation_key(&[line("a", 1)]), Digest::of(hashed).to_string());
-        let key = compensation_key(&[line("a", 1), line("b", 2)]);
-        assert_eq!(compensation_key(&[line("b", 2), line("a", 1)]), key);
-        assert_ne!(compensation_key(&[line("a", 1), line("b", 3)]), key);
-        assert_ne!(compensation_key(&[line("a", 1)]), key);
-    }
 
     #[test]
     fn a_dry_run_shows_the_total_or_why_nothing_would_be_paid() {

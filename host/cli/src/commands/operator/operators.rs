@@ -1,7 +1,7 @@
 //! `operators`: adds, lists and revokes named operators.
 
 use api::request::{AddOperator, Reason};
-use api::view::{self, OperatorView, WhoAmI};
+use api::view::{self, Changed, OperatorView, WhoAmI};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use commands::client::decode;
@@ -9,13 +9,12 @@ use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, format_utc, note, pairs, time};
+use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, time};
 use http::Method;
 use kernel::base::text::trim_copied;
 use kernel::operator::names::OperatorRole;
 use kernel::{Digest, is_name};
 use rest::access::generate_token;
-use serde::de::IgnoredAny;
 
 const OPERATORS: &str = "/v1/operators";
 
@@ -48,6 +47,7 @@ impl Operators {
 /// Add an operator, and print the token once
 ///
 /// The token is valid on all supers, which store only its digest. The change log names the operator of each change.
+/// If a named token adds it, it ends with that token. So add lasting ones on a super's machine, with --config.
 ///
 /// An auditor reads everything, including backups and addresses. An operator also handles bans, objections, classes
 /// and invitations. An admin does the rest.
@@ -90,7 +90,8 @@ impl Add {
 
 /// Make an operator's token invalid on all supers
 ///
-/// The operator's changes stay, and so do the tokens and invitations that the operator has created.
+/// The operators and the join tokens for supers and validators that it has created end too, and so on. The operator's
+/// changes and invitations stay.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward operators revoke alice --reason \"left the team\"")]
@@ -108,7 +109,13 @@ pub struct Revoke {
 impl Revoke {
     async fn run(self) -> Result<(), Failure> {
         let Self { name, reason, connection } = self;
-        let message = |_: &IgnoredAny| format!("revoked the token of {name}");
+        let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
+            0 => format!("revoked the token of {name}"),
+            others => format!(
+                "revoked the token of {name}, and {} that it had created; `pingward changes` names them",
+                pluralize(&others, "operator", "operators")
+            ),
+        };
         let route = format!("{OPERATORS}/{name}");
         connection.send_change(&connection.operator_api()?, (Method::DELETE, &route), &Reason { reason }, message).await
     }
@@ -127,6 +134,8 @@ fn role() -> impl TypedValueParser<Value = OperatorRole> {
 
 fn added_text(operator: &OperatorView) -> String {
     let end = operator.expires_ms.map_or_else(|| "it is revoked".into(), format_utc);
+    let creator = operator.creator.as_ref().map(|name| format!(", and ends with the token of {}", field(name)));
+    let end = end + &creator.unwrap_or_default();
     format!(
         "added {} with the role {}; the token is valid on all supers until {end}\n\
          keep it secret, and save it now: it cannot be shown again\n\
@@ -141,9 +150,16 @@ fn expiry_text(expires_ms: Option<u64>) -> String {
 }
 
 fn list_text(answer: &view::Operators) -> String {
-    let mut columns = Columns::new(&["name", "role", "added", "expires", "valid"]);
-    for OperatorView { name, role, added_ms, expires_ms, expired } in &answer.operators {
-        columns.row([field(name), field(role), time(*added_ms), expiry_text(*expires_ms), field(&!expired)]);
+    let mut columns = Columns::new(&["name", "role", "added", "expires", "valid", "added by"]);
+    for OperatorView { name, role, added_ms, expires_ms, expired, creator } in &answer.operators {
+        columns.row([
+            field(name),
+            field(role),
+            time(*added_ms),
+            expiry_text(*expires_ms),
+            field(&!expired),
+            field(creator),
+        ]);
     }
     columns.text("no named operators; `pingward operators add NAME --role ROLE` adds one")
 }
@@ -168,6 +184,7 @@ mod tests {
             added_ms: 0,
             expires_ms,
             expired: expires_ms.is_some(),
+            creator: None,
         }
     }
 
@@ -177,9 +194,9 @@ mod tests {
         check(
             &list_text(&view::Operators { operators }),
             "
-name   role     added                 expires               valid
-alice  auditor  1970-01-01 00:00:00Z  never                 yes
-bob    auditor  1970-01-01 00:00:00Z  1970-01-01 00:01:00Z  no
+name   role     added                 expires               valid  added by
+alice  auditor  1970-01-01 00:00:00Z  never                 yes    -
+bob    auditor  1970-01-01 00:00:00Z  1970-01-01 00:01:00Z  no     -
 ",
         );
     }

@@ -356,12 +356,15 @@ pub enum Operation {
         #[n(3)]
         valid_ms: Option<u64>,
     },
-    /// Deletes the operator with this name. From feature level 5 on.
+    /// Deletes the operator with this name, from feature level 6 on with the tokens that it has created. From feature level 5 on.
     #[n(97)]
     RevokeOperator(#[n(0)] String),
     /// Replaces the keys that approve policies by the list in a signed payload. From feature level 5 on.
     #[n(98)]
     SetApprovers(#[n(0)] Proof),
+    /// Removes the list of approvers without their signatures. From feature level 6 on.
+    #[n(107)]
+    ResetApprovers,
     /// Pays out the earned points of all members with a payout address, unless a payout with this name is closed already.
     /// From feature level 5 on.
     #[n(99)]

@@ -48,7 +48,8 @@ impl Command {
             Self::Owner(request) => request.action.level(),
             Self::Stage(stage) => stage.slot.level(),
             Self::SealStatement(_) => FeatureLevel::THREE,
-            Self::Approve(_) | Self::AdjustTime(_) => FeatureLevel::FIVE,
+            Self::Approve(approval) => approval.level(),
+            Self::AdjustTime(_) => FeatureLevel::FIVE,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)

@@ -77,6 +77,11 @@ pub enum ChangeSubject {
     Policy(#[n(0)] Slot, #[n(1)] PolicyStep),
     #[n(1)]
     Approvers,
+    /// A change that lacks approvals became the request with this number.
+    #[n(240)]
+    RequestOpened(#[n(0)] u64),
+    #[n(241)]
+    RequestApproved(#[n(0)] u64),
     /// The setting with this full name.
     #[n(2)]
     Setting(#[n(0)] String),
@@ -196,6 +201,8 @@ impl fmt::Display for ChangeSubject {
         match self {
             Self::Policy(slot, step) => write!(f, "policy {slot} {step}"),
             Self::Approvers => f.write_str("approvers"),
+            Self::RequestOpened(number) => write!(f, "request {number} opened"),
+            Self::RequestApproved(number) => write!(f, "request {number} approved"),
             Self::Setting(key) => write!(f, "setting {key}"),
             Self::Ban(node, _) | Self::Removal(node) => write!(f, "member {node}"),
             Self::LiftOne(_) | Self::LiftSeveral | Self::LiftByPolicy => f.write_str("bans lifted"),

@@ -151,3 +151,21 @@ fn a_cluster_that_is_created_closed_admits_nobody_before_its_feature_level_rises
     assert!(!world.state.has_level(FeatureLevel::FIVE));
     assert_eq!(world.join_key(1), refused(AdmissionError::NotInvited));
 }
+
+#[test]
+fn a_removed_key_returns_with_the_owner_that_it_had() {
+    let mut world = World::closed(&[1]);
+    let owned_by = |owner| Terms { owner: Some(id(owner)), ..Terms::default() };
+    world.invite("fleet", 1, owned_by(8)).unwrap();
+    world.join_with(2, "fleet").unwrap();
+    [1, 2].into_iter().for_each(|number| drop(world.operate("", Operation::Expel(id(number))).reply.unwrap()));
+    (0..6).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    for number in [1, 2] {
+        world.operate("", Operation::RemoveMember(id(number))).reply.unwrap();
+        assert!(world.operate("", Operation::Admit { node: id(number), terms: owned_by(9) }).reply.is_err());
+        world.operate("", Operation::Admit { node: id(number), terms: Terms::default() }).reply.unwrap();
+    }
+    world.invite("fleet again", 2, owned_by(9)).unwrap();
+    [1, 2].into_iter().for_each(|number| drop(world.join_with(number, "fleet again").unwrap()));
+    assert_eq!([1, 2].map(|number| world.state.members[&id(number)].owner_key()), [None, Some(id(8))]);
+}

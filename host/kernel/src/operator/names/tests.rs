@@ -71,3 +71,21 @@ fn a_revoked_replaced_or_expired_token_decides_nothing() {
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     assert_eq!(world.state.operators().count(), 0, "a token may have been revoked after the backup");
 }
+
+#[test]
+fn no_token_outlives_the_token_that_created_it() {
+    let mut world = with_operators();
+    let end_ms = world.state.operators().find_map(|operator| operator.expires_ms);
+    for (creator, name) in [("admin", "child"), ("child", "grandchild")] {
+        let (role, digest) = (OperatorRole::Admin, Digest::of(name.as_bytes()));
+        let add = Operation::AddOperator { name: name.into(), role, digest, valid_ms: None };
+        decide(&mut world, creator, add).reply.unwrap();
+    }
+    let permit = Operation::IssuePermit { digest: Digest::of(b"p"), role: TrustedRole::Super, valid_ms: 3_600_000 };
+    decide(&mut world, "grandchild", permit).reply.unwrap();
+    assert!(world.state.operators().all(|operator| operator.expires_ms == end_ms));
+    assert_eq!(world.state.permits(0).next().map(|permit| permit.expires_ms), end_ms);
+
+    assert_eq!(world.operate("", Operation::RevokeOperator("admin".into())).reply, Ok(Reply::Changed { count: 3 }));
+    assert_eq!((world.state.operators().count(), world.state.permits(0).count()), (2, 0));
+}

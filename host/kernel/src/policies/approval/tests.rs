@@ -1,9 +1,10 @@
 use super::*;
-use crate::Operation;
-use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
+use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE};
+use crate::members::admission::Terms;
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{SimulatedRound, World, policy};
 use crate::signed::tests::{id, payload, sign, signed};
+use crate::{Command, Compensation, Operate, Operation, Points, SettingChange};
 
 fn list(world: &World, (version, threshold): (u64, u32), keys: &[u8], signers: &[u8]) -> Operation {
     let keys: Vec<_> = keys.iter().map(|number| format!(r#"{{"name":"k{number}","key":"{}"}}"#, id(*number))).collect();
@@ -99,4 +100,115 @@ fn only_the_approvers_change_their_list_and_each_list_works_once() {
     let late = list(&world, (4, 0), &[], &[11]);
     world.now_ms += 3_600_000;
     assert!(matches!(world.operate("", late).reply, Err(Rejection::Expired { .. })));
+}
+
+impl World {
+    /// Two of the keys 11, 12 and 13 must approve everything.
+    fn require_all(&mut self) {
+        let keys = [11, 12, 13].map(|number| format!(r#"{{"name":"k{number}","key":"{}"}}"#, id(number))).join(",");
+        let fields =
+            format!(r#""version":1,"threshold":2,"keys":[{keys}],"require":["settings","payouts","compensations"]"#);
+        let list = sign(APPROVERS_TYPE, &[11, 12], &payload(&self.state, &fields));
+        self.operate("", Operation::SetApprovers(list)).reply.unwrap();
+    }
+
+    /// The number of the request for an operation that lacks approvals.
+    fn request(&mut self, operation: &Operation) -> u64 {
+        let reply = self.operate("", operation.clone()).reply;
+        let Err(Rejection::Approval(ApprovalError::Requested { number, .. })) = reply else { panic!("{reply:?}") };
+        number
+    }
+
+    fn signed_fields(&self, number: u64) -> String {
+        let request = self.state.change_requests(0).find(|request| request.number == number).unwrap();
+        format!(r#""request":{number},"change":{}"#, serde_json::to_string(&request.lines).unwrap())
+    }
+
+    fn by_token(&mut self, operation: Operation) -> Result<Reply, Rejection> {
+        let operate = Operate { by: AuthMethod::Token, ..crate::testing::decision(operation, "", self.now_ms) };
+        self.apply(Command::Operate(operate)).reply
+    }
+}
+
+fn compensation(points: i64) -> Operation {
+    let line = Compensation { node: id(1), points: Points(points), round: RoundId(1), reason: String::new() };
+    Operation::Compensate(vec![line])
+}
+
+fn interval(value: &str) -> Vec<SettingChange> {
+    vec![SettingChange { key: "round.interval_ms".into(), value: value.into() }]
+}
+
+#[test]
+fn an_approval_lets_exactly_its_change_pass_once() {
+    let close = |minimum| Operation::ClosePayout { name: "march".into(), minimum };
+    let admit = |owner| Operation::Admit { node: id(2), terms: Terms { owner: Some(id(owner)), ..Terms::default() } };
+    for (approved, other) in [
+        (compensation(5), compensation(6)),
+        (close(1), close(2)),
+        (Operation::ChangeSettings(interval("5000")), Operation::ChangeSettings(interval("4000"))),
+        (admit(8), admit(9)),
+    ] {
+        let mut world = World::with_keys(&[1]);
+        world.require_all();
+        let number = world.request(&approved);
+        let fields = world.signed_fields(number);
+        (0..2).for_each(|_| drop(world.submit(CHANGE_APPROVAL_TYPE, &[11], &fields).unwrap()));
+        assert!(world.submit(CHANGE_APPROVAL_TYPE, &[9], &fields).is_err());
+        assert!(world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields.replace("[\"", "[\"x")).is_err());
+        assert_eq!(world.request(&approved), number);
+        world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields).unwrap();
+        assert_ne!(world.request(&other), number);
+        (100..120).for_each(|points| assert_ne!(world.request(&compensation(points)), number));
+        world.operate("", approved).reply.unwrap();
+
+        assert_ne!(world.request(&compensation(5)), number);
+        let replayed = world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields);
+        assert_eq!(replayed, Err(Rejection::Approval(ApprovalError::UnknownRequest)));
+    }
+}
+
+#[test]
+fn an_approval_ends_with_its_signers_its_week_or_a_changed_address() {
+    let close = Operation::ClosePayout { name: "march".into(), minimum: 1 };
+    let events: [fn(&mut World); 3] = [
+        |world| {
+            let address = r#""sequence":1,"address":"other""#;
+            world.submit(crate::base::envelope::PAYOUT_ADDRESS_TYPE, &[1], address).unwrap();
+        },
+        |world| world.now_ms += APPROVAL_MS + 3_600_000,
+        |world| world.state.meta.approvers.as_mut().unwrap().keys.retain(|approver| approver.key != id(11)),
+    ];
+    for event in events {
+        let mut world = World::with_keys(&[1]);
+        world.require_all();
+        let number = world.request(&close);
+        world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &world.signed_fields(number)).unwrap();
+        event(&mut world);
+        world.request(&close);
+    }
+}
+
+#[test]
+fn the_config_file_needs_approvals_too() {
+    let mut world = World::with_keys(&[]);
+    world.require_all();
+    world.operate("", Operation::ApplyFileSettings(Vec::new())).reply.unwrap();
+    let number = world.request(&Operation::ApplyFileSettings(interval("5000")));
+    assert_eq!(world.request(&Operation::ChangeSettings(interval("5000"))), number);
+}
+
+#[test]
+fn a_token_neither_resets_the_approvers_nor_gets_a_super_that_could() {
+    let mut world = World::with_keys(&[1]);
+    let permit = Operation::IssuePermit { digest: Digest::of(b"p"), role: TrustedRole::Super, valid_ms: 60_000 };
+    world.by_token(permit.clone()).unwrap();
+    world.require_all();
+    assert_eq!(world.state.permits(0).count(), 0);
+    assert_eq!(world.by_token(permit), Err(Rejection::Approval(ApprovalError::SuperByToken)));
+    assert_eq!(world.by_token(Operation::ResetApprovers), Err(Rejection::Approval(ApprovalError::NeedsSocket)));
+    let reset = crate::testing::decision(Operation::ResetApprovers, "", world.now_ms);
+    world.apply(Command::Operate(reset)).reply.unwrap();
+    world.by_token(compensation(5)).unwrap();
+    world.operate("", list(&world, (3, 1), &[14], &[14])).reply.unwrap();
 }

@@ -1,6 +1,6 @@
 //! Approvers and their approvals. The keys 61 to 63 are those of ada, bob and eve.
 
-use api::payload::{ApprovalPayload, ApproversPayload};
+use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::json::canonical;
@@ -26,7 +26,7 @@ async fn the_list_of_approvers_changes_only_with_their_signatures_and_in_order()
     assert_eq!(rig.send::<ApproversPayload>(&[61, 62], list(1, 2)).await.code(), "unsupported");
     rig.raise_level().await;
     let none = rig.read("/v1/approvers").await;
-    assert_eq!(none, json!({ "threshold": 0, "keys": [], "next_version": 1 }));
+    assert_eq!(none, json!({ "threshold": 0, "keys": [], "next_version": 1, "require": [], "requests": [] }));
     check_misuse::<ApproversPayload>(&rig, &[61, 62], &list(1, 2)).await;
     let first = sign::<ApproversPayload>(&[61, 62], &rig.payload(&list(1, 2)));
     let second = sign::<ApproversPayload>(&[62, 63], &rig.payload(&list(2, 3)));
@@ -92,4 +92,31 @@ async fn a_policy_is_activated_only_with_enough_approvals() {
         (&json!(true), vec!["ada", "eve"], vec!["bob"])
     );
     activate().await.ok();
+}
+
+#[tokio::test]
+async fn a_refused_change_passes_once_the_approvers_have_signed_its_words() {
+    let rig = Rig::new().await;
+    rig.raise_level().await;
+    let mut first = list(1, 2);
+    first["require"] = json!(["settings"]);
+    rig.send::<ApproversPayload>(&[61, 62], first).await.ok();
+    let body = json!({ "settings": { "guardrails.notice_rounds": 77 }, "reason": "slower" });
+    let refused = rig.operate("PUT", "/v1/settings", &body).await.json();
+    let request = &rig.read("/v1/approvers").await["requests"][0];
+    assert_eq!((&refused["code"], &refused["request"]), (&json!("not_approved"), &request["number"]));
+    assert!(request["change"][1].as_str().unwrap().ends_with(" to 77"), "{request}");
+
+    let approval = json!({ "request": request["number"], "change": request["change"] });
+    check_misuse::<ChangeApprovalPayload>(&rig, &[61], &approval).await;
+    assert_eq!(
+        rig.send::<ChangeApprovalPayload>(&[61, 63], approval.clone()).await.ok()["approvals"]["approved"],
+        true
+    );
+    assert_eq!(rig.operate("PUT", "/v1/settings", &body).await.status, StatusCode::ACCEPTED);
+    assert_eq!(rig.send::<ChangeApprovalPayload>(&[62], approval).await.code(), "unknown_request");
+
+    let new_super = json!({ "node": id(70), "address": "127.0.0.1:1" });
+    assert_eq!(rig.operate("POST", "/v1/cluster/members", &new_super).await.code(), "needs_socket");
+    assert_eq!(rig.operate("DELETE", "/v1/approvers", &json!({})).await.code(), "needs_socket");
 }

@@ -7,7 +7,7 @@ use api::payload::{
 };
 use api::view::to_json;
 use kernel::members::owner::OwnerAction;
-use kernel::policies::approval::{Approver, Approvers};
+use kernel::policies::approval::{Approver, Approvers, Scope};
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
 use kernel::{Amount, ClusterId, Command, Digest, Genesis};
@@ -96,10 +96,14 @@ fn the_kernel_reads_approvals_and_approvers_as_clients_write_them() {
     let payload =
         ApprovalPayload { cluster: cluster.clone(), expires_ms: 9, slot: "ban".into(), policy: policy.to_string() };
     let Command::Approve(approval) = read(&[1, 2], &payload) else { panic!("no approval") };
-    assert_eq!((approval.slot, approval.policy, approval.expires_ms), (Slot::Ban, policy, 9));
+    assert_eq!((approval.slot, approval.subject, approval.expires_ms), (Some(Slot::Ban), policy, 9));
 
     let keys = vec![ApproverKey { name: "ada".into(), key: id(1) }];
-    let list = proof(&[1], &ApproversPayload { cluster, expires_ms: 9, version: 2, threshold: 1, keys });
+    let require = vec!["payouts".into()];
+    let list = proof(&[1], &ApproversPayload { cluster, expires_ms: 9, version: 2, threshold: 1, keys, require });
     let keys = vec![Approver { name: "ada".into(), key: key(1).id() }];
-    assert_eq!(list.approvers(&lab()), Ok((Approvers { version: 2, threshold: 1, keys }, 9)));
+    assert_eq!(
+        list.approvers(&lab()),
+        Ok((Approvers { version: 2, threshold: 1, keys, scopes: Some(vec![Scope::Payouts]) }, 9))
+    );
 }

@@ -31,6 +31,7 @@ fn damage(cluster: &TestCluster, at: usize) -> Group {
         transfer: None,
         retired_ms: None,
         status: None,
+        former: None,
     };
     wrong.damage_state(|state| {
         state.wallets.insert(follower_key(0).id(), wallet);
