@@ -209,6 +209,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("policy_limits", "resource limits of a policy"),
     ("records", "users' records: how they are ordered and signed, and what a node stores"),
     ("statements", "balances and standings that the validators derive and sign"),
+    ("payouts", "the addresses to which owners are paid"),
     ("forecast", "the constants of the forecast of failures; `pingward forecast learn` fits them to your network"),
     ("follower", "the port that a follower connects from, the address that it reports, and its health command"),
     ("service", "the service that supers check, at the address from which this follower connects"),

@@ -175,6 +175,9 @@ pub struct LastClaim {
     /// The digests and answers of the latest claims.
     #[n(7)]
     pub receipts: Option<Receipts<(Digest, ClaimAnswer)>>,
+    /// The points of all claims of the member. `None` until its first claim or payout at feature level 6.
+    #[n(8)]
+    pub total: Option<Points>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -210,7 +213,7 @@ pub struct Hot {
     /// Balance of its `earned` account.
     #[n(6)]
     pub earned: Points,
-    /// Total points that it has claimed.
+    /// The sum of [`Member::claimed`] and [`Member::paid_out`].
     #[n(7)]
     pub claimed: Points,
     /// Total penalties that it has paid.

@@ -1,7 +1,8 @@
-//! Accounts and their balances: the [`ledger`], payments by operators ([`compensate`]), [`payout`]s to an [`address`],
-//! and signed [`statement`]s.
+//! Accounts and their balances: the [`ledger`], payments by operators ([`compensate`]), [`payout`]s to an [`address`]
+//! with their [`amounts`], and signed [`statement`]s.
 
 pub mod address;
+pub mod amounts;
 pub mod compensate;
 pub mod ledger;
 pub mod payout;

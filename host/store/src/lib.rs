@@ -97,6 +97,7 @@ pub struct Store {
     statement_limits: StatementLimits,
     packer: Mutex<Packer>,
     pending: pending::Pending,
+    payout_indexes: rows::payout::Indexes,
 }
 
 impl Store {
@@ -114,6 +115,7 @@ impl Store {
             statement_limits: StatementLimits::default(),
             packer: Mutex::new(Packer::new()),
             pending: pending::Pending::default(),
+            payout_indexes: rows::payout::Indexes::default(),
         };
         match store.read_format()? {
             Some(format) => {

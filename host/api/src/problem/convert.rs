@@ -90,6 +90,7 @@ impl From<Rejection> for Problem {
                 .with("round", round.0)
                 .with("time_ms", now_ms)
             }
+            Rejection::Payout(error) => Self::new(Code::BadJson, error.to_string()),
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),
             Rejection::Objection(error) => error.into(),

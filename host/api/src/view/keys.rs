@@ -99,8 +99,7 @@ pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
 
 /// The last of a key's successors, or else the key itself.
 pub fn current_key(key: &NodeId, state: &State) -> NodeId {
-    // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
-    std::iter::successors(Some(*key), |key| successor(key, state)).take(state.wallets.len() + 1).last().unwrap_or(*key)
+    state.latest_key(key)
 }
 
 /// An earlier key of a node.

@@ -125,7 +125,8 @@ pub struct EntryView {
     pub first_round: Option<u64>,
     /// Time of the movement, ms since 1970.
     pub time_ms: u64,
-    /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`, `payout`.
+    /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`, `payout`,
+    /// `payout_return`.
     pub kind: Cow<'static, str>,
     /// The account that was debited: `treasury`, `earned:<node>` or `wallet:<key>`.
     pub from: String,

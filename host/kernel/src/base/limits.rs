@@ -122,7 +122,9 @@ pub const PAYOUTS: usize = 100_000;
 pub const PAYOUT_NAME_CHARS: usize = 64;
 /// Longest payout address, bytes. The unified addresses of Zcash have more than 200.
 pub const PAYOUT_ADDRESS_BYTES: usize = 256;
-/// Days for which an absent member with a payout address waits for a payout before it is forgotten: more than a quarter.
+/// Most rows of a payout that one command returns, because they are all in one log entry.
+pub const RETURNED_ROWS: usize = 10_000;
+/// Days for which the points of an absent member wait at least for a payout or an address: more than a quarter.
 pub const PAYOUT_WAIT_DAYS: u64 = 100;
 /// How long the answer to an operator's request with an idempotency key is stored. A script that failed at night can
 /// then be repeated in the morning.

@@ -88,6 +88,8 @@
 //! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
 //! - Other [`changes`](crate::policies::approval::changes) than policies can need approvals. A removed key keeps its owner, and
 //!   a token ends with the token that created it.
+//! - A [`payout`](crate::points::payout) has a price, a cut-off and returns, and its minimum applies per address. Points
+//!   wait for it after their member has left.
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 //! - A member that was not seen since an outage of the supers leaves the queue without a strike. See
 //!   [`goodbye`](crate::members::goodbye). Reports name the members that a super rejected.

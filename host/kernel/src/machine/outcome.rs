@@ -116,12 +116,12 @@ pub enum Reply {
     /// The transfer was done.
     #[n(9)]
     Transferred(#[n(0)] Transferred),
-    /// The payout is closed.
+    /// The payout is closed, or rows of it are returned.
     #[n(10)]
     Payout {
         #[n(0)]
         payout: Box<Payout>,
-        /// `false` if an earlier command has closed it, and this one has moved nothing.
+        /// `false` if an earlier command has done that, and this one has moved nothing.
         #[n(1)]
         is_new: bool,
     },
@@ -208,7 +208,7 @@ pub enum RowWrite {
     Contents(u64, Option<Arc<BatchContents>>),
     /// An operator's request with an idempotency key, by its log index; `None` = dropped.
     Answered(LogIndex, Option<AnsweredRequest>),
-    /// The summary of a payout, by its number. It is never changed or dropped.
+    /// The summary of a payout, by its number. It is never dropped, and only a return changes it.
     Payout(Box<Payout>),
 
     /// A settled round.

@@ -14,6 +14,7 @@ use crate::VersionRange;
 use crate::base::limits::REASON_BYTES;
 use crate::checks::CheckMode;
 use crate::members::admission::ADMISSION_NAMES;
+use crate::points::address::ADDRESS_FORMS;
 use crate::policies::decide::LimitSettings;
 
 mod encoding;
@@ -109,6 +110,7 @@ macro_rules! settings {
     (@bool switch) => { true };
     (@bool $other:ident) => { false };
     (@words check_mode) => { &CheckMode::NAMES };
+    (@words address_form) => { &ADDRESS_FORMS };
     (@words admission) => { &ADMISSION_NAMES };
     (@words $other:ident) => { &[] };
 }
@@ -132,7 +134,7 @@ settings! {
     15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48)";
     16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban";
     17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
-    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet";
+    18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet, unless they wait for a payout";
     19 bans_round_bp: "guardrails.bans_round_bp", number, 0, 10_000, 500, "new bans per round, basis points of the queue";
     20 bans_round_min: "guardrails.bans_round_min", number, 0, 1_000_000, 3, "new bans per round that are always allowed";
     21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
@@ -172,6 +174,7 @@ settings! {
     55 checks_mode: "checks.mode", check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
     56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 5,000; at most half the interval";
     57 admission: "cluster.admission", admission, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
+    58 payout_addresses: "payouts.addresses", address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
 }
 
 fn default_versions() -> VersionRange {
@@ -323,6 +326,11 @@ impl Settings {
     /// The effective ping timeout, ms. If the setting is 0, this is a quarter of the interval, at most 2 s.
     pub fn timeout_ms(&self) -> u64 {
         if self.ping_timeout_ms == 0 { (self.interval_ms / 4).min(2_000) } else { self.ping_timeout_ms }
+    }
+
+    /// The most members, in the queue or not.
+    pub(crate) const fn known_members(&self) -> u64 {
+        self.members.saturating_mul(self.rows_factor)
     }
 
     /// The value of `checks.mode`. [`State::check_mode`](crate::State::check_mode) is the one that applies.

@@ -187,6 +187,10 @@ pub struct Meta {
     /// `None` until a service passes its check, as always below [`FeatureLevel::SIX`].
     #[n(44)]
     pub pool_renewal: Option<Renewal>,
+    /// Log index of the last compensation or return of a payout, which ends the previews of payouts. Always `None` below
+    /// [`FeatureLevel::SIX`].
+    #[n(47)]
+    pub last_credit: Option<LogIndex>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

@@ -158,7 +158,7 @@ impl State {
         if !returns && u64::from(self.meta.joins) >= settings.joins_round {
             return Err(Rejection::SlowDown);
         }
-        let rows = settings.members.saturating_mul(settings.rows_factor);
+        let rows = settings.known_members();
         if is_new && self.members.len() as u64 >= rows {
             return Err(Rejection::Full { what: alloc::format!("the table of members: {rows} rows") });
         }
@@ -228,33 +228,7 @@ impl State {
         }
         let new = !self.members.contains_key(&join.node);
         if new {
-            let number = self.meta.next_number;
-            self.meta.next_number = MemberNumber(number.0.saturating_add(1));
-            self.numbers.insert(number, join.node);
-            let profile = Profile {
-                number,
-                name: join.name.clone(),
-                version: join.version,
-                software: join.software.clone(),
-                ip: join.ip,
-                port: join.port,
-                address: None,
-                rest: join.rest.clone(),
-                joined: settled,
-                joined_ms: now_ms,
-                class: 0,
-                network_group: group,
-                goodbyes: Vec::new(),
-                reason: String::new(),
-                decided_by: None,
-                claim: None,
-                hellos: (settled, 0),
-                owner: None,
-                returned_at: None,
-                service: None,
-                without_service_since: None,
-            };
-            self.members.insert(join.node, Member::new(profile));
+            self.add_member(join, group, now_ms);
         }
         if let Some(terms) = terms {
             self.apply_terms(join, terms, fx);
@@ -314,8 +288,40 @@ impl State {
         Ok(Reply::Joined { new })
     }
 
+    /// Adds a new member, out of the queue.
+    pub(crate) fn add_member(&mut self, join: &Join, group: u32, now_ms: u64) {
+        let settled = self.meta.settled;
+        let number = self.meta.next_number;
+        self.meta.next_number = MemberNumber(number.0.saturating_add(1));
+        self.numbers.insert(number, join.node);
+        let profile = Profile {
+            number,
+            name: join.name.clone(),
+            version: join.version,
+            software: join.software.clone(),
+            ip: join.ip,
+            port: join.port,
+            address: None,
+            rest: join.rest.clone(),
+            joined: settled,
+            joined_ms: now_ms,
+            class: 0,
+            network_group: group,
+            goodbyes: Vec::new(),
+            reason: String::new(),
+            decided_by: None,
+            claim: None,
+            hellos: (settled, 0),
+            owner: None,
+            returned_at: None,
+            service: None,
+            without_service_since: None,
+        };
+        self.members.insert(join.node, Member::new(profile));
+    }
+
     /// Moves the member from its old network group to that of its address. Returns the index of the new group.
-    fn update_network_group(&mut self, join: &Join) -> u32 {
+    pub(crate) fn update_network_group(&mut self, join: &Join) -> u32 {
         let to = network(&join.ip);
         if let Some(member) = self.members.get(&join.node) {
             let from = network(&member.profile.ip);

@@ -89,8 +89,8 @@ pub enum OwnerAction {
         #[n(0)]
         start_ms: Option<u64>,
     },
-    /// Takes the member out of the network, and moves its earned points to its wallet. With a payout address, they
-    /// wait for the next payout instead.
+    /// Takes the member out of the network, and moves its earned points to its wallet. With a payout address, or in a
+    /// network that makes payouts, they wait for a payout instead.
     #[n(2)]
     Retire {
         /// The owner's reason; may be empty.
@@ -351,7 +351,7 @@ impl State {
             }
             OwnerAction::Retire { reason } => {
                 check_public_reason(reason, REASON_CHARS, self.meta.level)?;
-                let paid = if member.payout_address().is_some() { Points::ZERO } else { member.hot.earned };
+                let paid = if self.keeps_points_at_retirement(member) { Points::ZERO } else { member.hot.earned };
                 OwnerChange::Retired(Retirement { time_ms: now_ms, reason: reason.clone(), paid })
             }
             OwnerAction::Object { reason } => {
@@ -368,7 +368,8 @@ impl State {
                 OwnerChange::KeyAnnounced(*new_key)
             }
             OwnerAction::SetPayoutAddress { address } => {
-                let address = address.as_deref().map(PayoutAddress::parse).transpose();
+                let address =
+                    address.as_deref().map(|text| PayoutAddress::parse_for(text, self.needs_ethereum())).transpose();
                 let malformed = |error| Rejection::Malformed { what: format!("the address: {error}") };
                 OwnerChange::PayoutAddressSet(address.map_err(malformed)?)
             }

@@ -2,7 +2,8 @@
 //!
 //! At a settlement, members that said goodbye, were banned or became outdated leave the queue, and members that joined
 //! enter it. A member that has been out of the queue for `forget_days` is forgotten, and its points go to its
-//! wallet. Keys cost nothing, so abandoned ones would otherwise fill the table of members and their network's quota.
+//! wallet, unless they wait for a payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members
+//! and their network's quota.
 
 use alloc::vec::Vec;
 

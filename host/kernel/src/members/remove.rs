@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
+use crate::base::limits::{PAYOUT_WAIT_DAYS, REMOVED_MEMBERS, STORED_QUEUES};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
@@ -36,8 +36,17 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
-        if self.payout_wait(&self.meta.settings).holds(member, settled) {
-            return Some(format!("its {} points wait for a payout: close one first", hot.earned));
+        if self.payout_wait(&self.meta.settings).for_operator().holds(member, settled) {
+            let is_expelled =
+                self.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
+            let remedy = match self.accepted_address(member) {
+                None => {
+                    format!("its owner must set an address; without one, retry {PAYOUT_WAIT_DAYS} days after it left")
+                }
+                Some(_) if is_expelled && self.has_level(FeatureLevel::SIX) => "admit it again, then close one".into(),
+                Some(_) => "close one first".into(),
+            };
+            return Some(format!("its {} points wait for a payout: {remedy}", hot.earned));
         }
         if member.profile.claim.as_ref().is_some_and(|claim| claim.expires_ms > self.meta.confirmed_ms()) {
             return Some("its last claim can still be repeated: retry in a day".into());

@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use crate::operator::properties::RequiredLevel;
+use crate::points::payout::PayoutRequest;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
@@ -48,7 +49,11 @@ impl State {
             Operation::LiftPolicy { policy, since } => self.lift_policy(*policy, *since, decision, fx),
             Operation::Compensate(lines) => self.compensate(lines, None, decision, fx),
             Operation::CompensateOnce { key, lines } => self.compensate(lines, Some(*key), decision, fx),
-            Operation::ClosePayout { name, minimum } => self.close_payout(name, *minimum, decision, fx),
+            Operation::ClosePayout { name, minimum } => {
+                self.close_payout(&PayoutRequest::new(name, *minimum), decision, fx)
+            }
+            Operation::ClosePayoutWith(request) => self.close_payout(request, decision, fx),
+            Operation::ReturnPayout { name, rows } => self.return_payout(name, rows, decision, fx),
             Operation::SetClass { node, class } => self.set_class(*node, *class, decision, fx),
             Operation::ApproveEndpoint { node, endpoint } => {
                 self.approve_endpoint(node, endpoint.as_ref(), decision, fx)

@@ -134,6 +134,9 @@ impl Operation {
             Self::Compensate(_) => (Admin, None, Assumed(any), Allowed, Kept, Approvers(Scope::Compensations)),
             Self::CompensateOnce { .. } => (Admin, None, Assumed(one), Allowed, Kept, Approvers(Scope::Compensations)),
             Self::ClosePayout { .. } => (Admin, None, Enforced(five), Refused, Kept, Approvers(Scope::Payouts)),
+            Self::ClosePayoutWith(_) | Self::ReturnPayout { .. } => {
+                (Admin, None, Enforced(FeatureLevel::SIX), Refused, Kept, Approvers(Scope::Payouts))
+            }
 
             Self::AddValidator(_) | Self::RemoveValidator(_) => {
                 (Admin, Some(Validators), Assumed(any), Allowed, Undone, Nobody)

@@ -13,6 +13,8 @@ use crate::base::limits::PAYOUT_ADDRESS_BYTES;
 use crate::base::plain::{self, TextError};
 use crate::base::text::trim_copied;
 
+/// The names of the values of `payouts.addresses`, in the order of their numbers.
+pub const ADDRESS_FORMS: [&str; 2] = ["any", "ethereum"];
 const ETHEREUM_DIGITS: usize = 40;
 /// A longer text after `0x` is not meant as an Ethereum address. Other chains have addresses of 62 to 64 digits.
 const NEAR_MISS_CHARS: usize = 50;
@@ -39,6 +41,8 @@ pub enum AddressError {
     Checksum,
     /// Ethereum's address that nobody owns.
     Zero,
+    /// The network accepts only addresses of Ethereum.
+    NotEthereum,
 }
 
 impl fmt::Display for AddressError {
@@ -56,6 +60,12 @@ impl fmt::Display for AddressError {
                 f.write_str("the checksum of this Ethereum address is wrong, so it is mistyped; copy it again")
             }
             Self::Zero => f.write_str("nobody owns Ethereum's zero address; name your own"),
+            Self::NotEthereum => {
+                write!(
+                    f,
+                    "this network pays only to Ethereum addresses: `0x` and {ETHEREUM_DIGITS} hex digits, nothing else"
+                )
+            }
         }
     }
 }
@@ -78,6 +88,15 @@ impl PayoutAddress {
             _ if has_wrong_prefix(text) => Err(AddressError::Prefix),
             _ => Ok(Self(text.into())),
         }
+    }
+
+    /// Like [`PayoutAddress::parse`], in a network that may accept only addresses of Ethereum.
+    pub fn parse_for(text: &str, needs_ethereum: bool) -> Result<Self, AddressError> {
+        Some(Self::parse(text)?).filter(|address| address.is_accepted(needs_ethereum)).ok_or(AddressError::NotEthereum)
+    }
+
+    pub(crate) fn is_accepted(&self, needs_ethereum: bool) -> bool {
+        !needs_ethereum || self.0.strip_prefix("0x").is_some_and(is_ethereum_digits)
     }
 
     fn parse_ethereum(digits: &str) -> Result<Self, AddressError> {

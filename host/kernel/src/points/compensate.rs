@@ -194,6 +194,7 @@ impl State {
                 )
             });
         }
+        self.meta.last_credit = self.has_level(FeatureLevel::SIX).then_some(fx.index);
         if let Some(key) = key {
             let keys = &mut self.meta.compensated.0;
             let surplus = (keys.len() + 1).saturating_sub(COMPENSATION_KEYS);

@@ -30,7 +30,7 @@ pub enum Account {
     /// Points in the wallet of a key.
     #[n(2)]
     Wallet(#[n(0)] NodeId),
-    /// Points that payouts have taken out of the cluster. They never leave this account.
+    /// Points that payouts have taken out of the cluster. They leave this account only by a return.
     #[n(3)]
     Paid,
 }
@@ -239,9 +239,9 @@ impl State {
         let penalty = to_points(share.max(tariff.overclaim_min.into()).min(earned));
         let penalty = self.meta.take(&mut member.hot, penalty);
         member.hot.penalties = member.hot.penalties.plus(penalty);
-        let left = member.hot.earned;
+        let (left, total) = (member.hot.earned, member.total_of_claims(self.meta.level));
         let reject = Rejection::Overclaim { penalty, earned: left };
-        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), fx);
+        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total, fx);
         fx.add_line(LedgerLine {
             policy,
             reason: alloc::format!("claimed {amount} of {earned}"),
@@ -255,6 +255,7 @@ impl State {
         let fee = self.claim_fee(claim);
         let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
         let paid = amount.minus(fee);
+        let total = member.total_of_claims(self.meta.level).map(|total| total.plus(amount));
         member.hot.earned = member.hot.earned.minus(amount);
         member.hot.claimed = member.hot.claimed.plus(amount);
         let earned = member.hot.earned;
@@ -263,7 +264,7 @@ impl State {
         wallet.credit(paid);
         fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
         let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
-        self.store_answer(claim, ClaimAnswer::Paid(claimed), fx);
+        self.store_answer(claim, ClaimAnswer::Paid(claimed), total, fx);
         let from = Account::Earned(claim.node);
         fx.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
         fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
@@ -272,7 +273,7 @@ impl State {
     }
 
     /// Uses up the claim's sequence number and stores the answer for retries.
-    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, fx: &mut Effects) {
+    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>, fx: &mut Effects) {
         let round = self.meta.settled;
         let before = self.members.get(&claim.node).map_or(0, |member| self.claims_since_settlement(member));
         let request = self.has_level(FeatureLevel::ONE).then_some((claim.amount, claim.to));
@@ -285,8 +286,9 @@ impl State {
         let since_round = before.saturating_add(1);
         let receipts = member.profile.claim.take().and_then(|last| last.receipts);
         let receipts = claim.request().add_receipt(receipts, (digest, answer.clone()), &self.meta, self.meta.stamp_ms);
-        member.profile.claim =
-            Some(LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts }.into());
+        member.profile.claim = Some(
+            LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts, total }.into(),
+        );
         fx.store_hot(member.profile.number);
         fx.store_profile(claim.node, member);
     }

@@ -4,26 +4,28 @@
 //! The state has a summary of each payout permanently, so a name is closed only once. The rows are too many for the state. The
 //! store keeps them, and the summary has their digest.
 //!
-//! Invariant: each earned point is in at most one row of one payout.
+//! Invariant: each earned point is in at most one row that is not returned.
 
-use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 
 use minicbor::{Decode, Encode};
 
 use crate::base::hasher::Hasher;
-use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS, PAYOUTS, POINTS};
+use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS};
 use crate::members::Member;
-use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
-use crate::points::ledger::Account;
-use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection, Reply,
-    RoundId, RowWrite, Settings, State,
-};
+use crate::points::amounts::{AmountError, Price};
+use crate::{Digest, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, Settings, State};
+
+mod close;
+mod returns;
+
+pub(crate) use close::points_before;
+pub use close::{AddressChange, CutOff, PayoutPlan, PayoutRequest};
+pub use returns::Returned;
 
 /// The summary of a payout.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -42,10 +44,10 @@ pub struct Payout {
     /// When it was closed, ms since 1970.
     #[n(4)]
     pub time_ms: u64,
-    /// Members with fewer points kept them.
+    /// The members of an address with fewer points kept them.
     #[n(5)]
     pub minimum: Points,
-    /// The number of its rows, and their points.
+    /// The number of its rows, and their points. Returned rows count too.
     #[n(6)]
     pub paid: Share,
     /// The members that kept their points because they have no address.
@@ -60,6 +62,63 @@ pub struct Payout {
     /// See [`rows_digest`].
     #[n(10)]
     pub digest: Digest,
+    /// It pays only points that were earned before this time, ms since 1970; `None` = all.
+    #[n(11)]
+    pub until_ms: Option<u64>,
+    /// `None` if the operator named none.
+    #[n(12)]
+    pub price: Option<Price>,
+    /// `None` until a row is returned.
+    #[n(13)]
+    pub returned: Option<Returned>,
+}
+
+impl Payout {
+    /// The units that one of its rows is worth; `None` without a price. Only the amount of an address is rounded down, so a
+    /// row gets what it adds to that amount.
+    pub fn amount_of(&self, row: &PayoutRow) -> Option<u128> {
+        let (price, before) = (self.price.as_ref()?, row.points_before.unwrap_or(Points::ZERO));
+        let amount = |points: Points| price.amount(points.0.unsigned_abs(), self.paid.points.0.unsigned_abs()).ok();
+        amount(before.plus(row.points))?.checked_sub(amount(before)?)
+    }
+}
+
+/// Why a payout cannot be closed or returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PayoutError {
+    /// The payout would not be the one of the preview.
+    #[n(0)]
+    Changed,
+    /// No payout has the name.
+    #[n(1)]
+    Unknown,
+    /// The period has not ended.
+    #[n(2)]
+    FutureCutOff {
+        /// The cluster's time, ms since 1970.
+        #[n(0)]
+        now_ms: u64,
+    },
+    #[n(3)]
+    Price(#[n(0)] AmountError),
+    /// The rows to return cannot be those of the payout.
+    #[n(4)]
+    WrongRows,
+}
+
+impl fmt::Display for PayoutError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Changed => f.write_str(
+                "an address, an expulsion, a compensation or another payout has changed this payout since its preview; \
+                 nothing was closed",
+            ),
+            Self::Unknown => f.write_str("no payout has this name"),
+            Self::FutureCutOff { .. } => f.write_str("the period of this payout has not ended yet"),
+            Self::Price(error) => write!(f, "the price: {error}"),
+            Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
+        }
+    }
 }
 
 /// A number of members, and their earned points together. Members without points are not counted.
@@ -74,6 +133,13 @@ pub struct Share {
 impl Share {
     fn add(&mut self, points: Points) {
         (self.members, self.points) = (self.members.saturating_add(1), self.points.plus(points));
+    }
+
+    /// The text for the change log.
+    fn describe(self) -> String {
+        let Self { members, points } = self;
+        let plural = |count: i64| if count == 1 { "" } else { "s" };
+        format!("{points} point{} to {members} member{}", plural(points.0), plural(members.into()))
     }
 }
 
@@ -93,6 +159,10 @@ pub struct PayoutRow {
     /// Above zero.
     #[n(4)]
     pub points: Points,
+    /// In a payout with a price, the points of the earlier rows with this address, if there are any. They follow from the
+    /// rows, and are stored so that [`Payout::amount_of`] needs only one row.
+    #[n(5)]
+    pub points_before: Option<Points>,
 }
 
 /// SHA-256 over the rows. Each one adds its key, its owner key or else 32 zeros, its points in 8 bytes, and then its address
@@ -111,15 +181,6 @@ pub fn rows_digest<'a>(rows: impl IntoIterator<Item = &'a PayoutRow>) -> Digest 
         hasher.update(&bytes);
     }
     hasher.finish()
-}
-
-/// What closing a payout would do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PayoutPlan {
-    /// Nothing, because the name is closed already. The store has the rows.
-    Closed(Payout),
-    /// It would pay these rows.
-    New(Payout, Vec<PayoutRow>),
 }
 
 /// Checks the name of a payout, which is also part of addresses and of the names of files.
@@ -143,22 +204,72 @@ impl Member {
     pub fn payout_address(&self) -> Option<&PayoutAddress> {
         self.profile.owner()?.payout_address.as_ref()
     }
+
+    /// The points that it has moved to wallets. If it had both claims and payouts below feature level 6, those payouts
+    /// count as claimed.
+    pub fn claimed(&self) -> Points {
+        let by_claims = self.profile.claim.as_ref().map_or(Points::ZERO, |last| last.total.unwrap_or(self.hot.claimed));
+        by_claims.plus(self.claimed_at_retirement()).min(self.hot.claimed)
+    }
+
+    /// The points that payouts have taken from it and not returned.
+    pub fn paid_out(&self) -> Points {
+        self.hot.claimed.minus(self.claimed())
+    }
+
+    fn claimed_at_retirement(&self) -> Points {
+        self.retirement().map_or(Points::ZERO, |retirement| retirement.paid)
+    }
+
+    /// The value for [`LastClaim::total`](crate::members::LastClaim::total). Claims are stored apart, and not payouts, so
+    /// that a payout need not rewrite the profiles of all members.
+    pub(crate) fn total_of_claims(&self, level: FeatureLevel) -> Option<Points> {
+        (level >= FeatureLevel::SIX).then(|| self.claimed().minus(self.claimed_at_retirement()))
+    }
+
+    /// Stores the total of its claims, so that a later payout does not count as one. Returns whether the profile changed.
+    fn store_claimed(&mut self, level: FeatureLevel) -> bool {
+        let Some(stored) = self.profile.claim.as_ref().map(|last| last.total) else { return false };
+        let total = self.total_of_claims(level);
+        if stored != total {
+            self.profile.claim.iter_mut().for_each(|last| last.total = total);
+        }
+        stored != total
+    }
 }
 
-/// Tells which absent members must stay for the next payout. Their removal would move their points to a wallet, which no
-/// payout covers.
+/// Tells which absent members must stay for a payout. Their removal would move their points to a wallet, which no payout
+/// covers.
 #[derive(Clone, Copy)]
 pub(crate) struct PayoutWait {
+    level: FeatureLevel,
     last_payout: RoundId,
     longest_rounds: u64,
+    makes_payouts: bool,
+    needs_ethereum: bool,
+    needs_space: bool,
 }
 
 impl PayoutWait {
+    /// The rule for an operator's removal, which frees the quota of a network even if the table of members has space.
+    pub(crate) const fn for_operator(self) -> Self {
+        Self { needs_space: true, ..self }
+    }
+
     pub(crate) fn holds(self, member: &Member, settled: RoundId) -> bool {
-        member.hot.earned > Points::ZERO
-            && member.payout_address().is_some()
-            && self.last_payout < member.hot.left_at
-            && member.rounds_absent(settled) <= self.longest_rounds
+        if member.hot.earned <= Points::ZERO {
+            return false;
+        }
+        let (address, is_recent) = (member.payout_address(), member.rounds_absent(settled) <= self.longest_rounds);
+        if self.level < FeatureLevel::SIX {
+            return address.is_some() && self.last_payout < member.hot.left_at && is_recent;
+        }
+        match (address.is_some_and(|address| address.is_accepted(self.needs_ethereum)), self.makes_payouts) {
+            (true, true) => true,
+            (false, false) => false,
+            // The address or the first payout may never come. Keys cost nothing, so these members could fill the table.
+            (true, false) | (false, true) => is_recent || !self.needs_space,
+        }
     }
 }
 
@@ -168,89 +279,41 @@ impl State {
         self.payouts.values().rev().find(|payout| payout.name.eq_ignore_ascii_case(name))
     }
 
-    /// The balance of [`Account::Paid`].
+    /// The balance of [`Account::Paid`](crate::points::ledger::Account::Paid).
     pub fn paid_points(&self) -> Points {
-        self.payouts.values().fold(Points::ZERO, |sum, payout| sum.plus(payout.paid.points))
+        let add = |sum: Points, payout: &Payout| sum.plus(payout.paid.points.minus(payout.returned_share().points));
+        self.payouts.values().fold(Points::ZERO, add)
+    }
+
+    /// Whether the operator has closed a payout, or chosen a form of addresses for them.
+    pub fn makes_payouts(&self) -> bool {
+        !self.payouts.is_empty() || self.needs_ethereum()
+    }
+
+    /// Whether payout addresses must be those of Ethereum.
+    pub fn needs_ethereum(&self) -> bool {
+        self.has_level(FeatureLevel::SIX) && self.meta.settings.payout_addresses == 1
+    }
+
+    /// The address of a member, unless it was set before the network required another form.
+    pub fn accepted_address<'a>(&self, member: &'a Member) -> Option<&'a PayoutAddress> {
+        member.payout_address().filter(|address| address.is_accepted(self.needs_ethereum()))
+    }
+
+    /// Whether a retirement leaves the member's points for a payout, instead of moving them to a wallet.
+    pub fn keeps_points_at_retirement(&self, member: &Member) -> bool {
+        member.payout_address().is_some() || self.has_level(FeatureLevel::SIX) && self.makes_payouts()
     }
 
     pub(crate) fn payout_wait(&self, settings: &Settings) -> PayoutWait {
         PayoutWait {
+            level: self.meta.level,
             last_payout: self.payouts.values().next_back().map_or(RoundId(0), |payout| payout.round),
             longest_rounds: settings.rounds_in_days(PAYOUT_WAIT_DAYS),
+            makes_payouts: self.makes_payouts(),
+            needs_ethereum: self.needs_ethereum(),
+            needs_space: 4 * self.members.len() as u64 >= 3 * settings.known_members(),
         }
-    }
-
-    /// What closing a payout would do now. A name that is closed stays so, whatever the minimum.
-    pub fn plan_payout(&self, name: &str, minimum: u64) -> Result<PayoutPlan, Rejection> {
-        check_name(name)?;
-        let out_of_bounds = || Rejection::OutOfBounds { what: "minimum".into(), min: 0, max: POINTS as u64 };
-        let minimum = i64::try_from(minimum).ok().filter(|points| *points <= POINTS).ok_or_else(out_of_bounds)?;
-        if let Some(closed) = self.payout(name) {
-            return Ok(PayoutPlan::Closed(closed.clone()));
-        }
-        if self.payouts.len() >= PAYOUTS {
-            return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
-        }
-        let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];
-        let mut rows = Vec::new();
-        for (node, member) in self.members.iter().filter(|(_, member)| member.hot.earned > Points::ZERO) {
-            let points = member.hot.earned;
-            match member.payout_address() {
-                None => without_address.add(points),
-                // An expulsion is how an operator keeps money from the thief of a key. An admission takes it back.
-                Some(_) if self.check_key(node).is_err() => expelled.add(points),
-                Some(_) if points.0 < minimum => below_minimum.add(points),
-                Some(address) => {
-                    paid.add(points);
-                    let (name, owner) = (member.profile.name.clone(), member.owner_key());
-                    rows.push(PayoutRow { node: *node, name, owner, address: address.clone(), points });
-                }
-            }
-        }
-        let payout = Payout {
-            number: self.payouts.len() as u32 + 1,
-            name: name.into(),
-            index: LogIndex(0),
-            round: self.meta.settled,
-            time_ms: self.meta.stamp_ms,
-            minimum: Points(minimum),
-            paid,
-            without_address,
-            below_minimum,
-            expelled,
-            digest: rows_digest(&rows),
-        };
-        Ok(PayoutPlan::New(payout, rows))
-    }
-
-    pub(crate) fn close_payout(
-        &mut self,
-        name: &str,
-        minimum: u64,
-        decision: Decision<'_>,
-        fx: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        let (payout, rows) = match self.plan_payout(name, minimum)? {
-            PayoutPlan::Closed(payout) => return Ok(Reply::Payout { payout: Box::new(payout), is_new: false }),
-            PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
-        };
-        for row in &rows {
-            let Some(member) = self.members.get_mut(&row.node) else { continue };
-            member.hot.earned = member.hot.earned.minus(row.points);
-            member.hot.claimed = member.hot.claimed.plus(row.points);
-            fx.store_hot(member.profile.summary().number);
-            let from = Account::Earned(row.node);
-            let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, payout.time_ms);
-            fx.add_line(LedgerLine { reason: name.into(), ..line });
-        }
-        self.payouts.insert(payout.number, (*payout).clone());
-        fx.writes.extend([RowWrite::Payout(payout.clone()), RowWrite::PayoutRows(payout.number, Arc::from(rows))]);
-        let Share { members, points } = payout.paid;
-        let plural = |count: i64| if count == 1 { "" } else { "s" };
-        let to = format!("{points} point{} to {members} member{}", plural(points.0), plural(members.into()));
-        decision.log_change(ChangeSubject::Payout(name.into()), String::new(), to, fx);
-        fx.events.push(ClusterEvent::Payout(payout.clone()));
-        Ok(Reply::Payout { payout, is_new: true })
     }
 }
 

@@ -31,7 +31,7 @@ pub struct Holding {
     pub until: RoundId,
     /// Points that are not claimed yet.
     pub earned: Points,
-    /// Total points that the member has claimed.
+    /// Total points that the member has claimed, or that payouts have taken and not returned.
     pub claimed: Points,
     /// Total penalties that the member has paid.
     pub penalties: Points,

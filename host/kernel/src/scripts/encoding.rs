@@ -120,6 +120,7 @@ fn the_encoding_of_rows_does_not_change() {
         expires_ms: 4,
         request: None,
         receipts: None,
+        total: None,
     };
     check(&[
         ("hot", hash(&vec![(MemberNumber(1), hot())]), "8dc4c73a"),
@@ -155,6 +156,7 @@ fn a_last_claim_without_a_round_can_be_read() {
         expires_ms: 0,
         request: None,
         receipts: None,
+        total: None,
     };
     let mut bytes = minicbor::to_vec(&claim).unwrap();
     // A list of six fields becomes one of three.
@@ -182,8 +184,17 @@ fn fields_of_level_1_survive_encoding_and_decoding() {
     check(&LastTransfer { to: Some(node("A")), ..last.clone() }, &last);
     let answer = ClaimAnswer::Refused(Rejection::Overclaim { penalty: Points(1), earned: Points(2) });
     let (sequence, digest, round) = (1, policy("a"), RoundId(1));
-    let last =
-        LastClaim { sequence, digest, answer, round, since_round: 1, expires_ms: 2, request: None, receipts: None };
+    let last = LastClaim {
+        sequence,
+        digest,
+        answer,
+        round,
+        since_round: 1,
+        expires_ms: 2,
+        request: None,
+        receipts: None,
+        total: None,
+    };
     check(&LastClaim { request: Some((Amount::All, node("A"))), ..last.clone() }, &last);
 }
 

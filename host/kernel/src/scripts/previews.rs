@@ -10,7 +10,7 @@ use super::world::{SimulatedRound, World};
 use crate::base::random::Random;
 use crate::members::Hello;
 use crate::operator::preview::SettingEffect;
-use crate::points::payout::{Payout, PayoutPlan};
+use crate::points::payout::{Payout, PayoutPlan, PayoutRequest};
 use crate::policies::decide::{FaultKind, Slot};
 use crate::{
     AuthMethod, Command, FeatureLevel, Ip, Join, LogIndex, Operate, Operation, Outcome, Rejection, Reply, RoundId,
@@ -97,7 +97,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
     } else if let Operation::ClosePayout { name, minimum } = operation
         && state.has_level(operation.level())
     {
-        let plan = state.plan_payout(name, *minimum);
+        let plan = state.plan_payout(&PayoutRequest::new(name, *minimum));
         assert_eq!(plan.as_ref().err(), refusal);
         if let (Ok(PayoutPlan::New(planned, _) | PayoutPlan::Closed(planned)), Ok(Reply::Payout { payout, .. })) =
             (plan, &outcome.reply)

@@ -56,7 +56,13 @@ impl StoredRows {
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
                 RowWrite::Answered(index, row) => put(&mut self.answered, index, row),
-                RowWrite::Payout(row) => assert!(self.payouts.insert(row.number, row).is_none(), "a payout changed"),
+                RowWrite::Payout(row) => {
+                    let before = self.payouts.insert(row.number, row.clone());
+                    assert!(
+                        before.is_none_or(|before| Payout { returned: row.returned.clone(), ..*before } == *row),
+                        "a payout changed"
+                    );
+                }
                 RowWrite::PayoutRows(number, rows) => put(&mut self.payout_rows, number, Some(rows)),
                 RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {
                 }

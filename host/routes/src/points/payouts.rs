@@ -46,7 +46,9 @@ pub async fn close(
     let operation = Operation::ClosePayout { name: name.clone(), minimum };
     if dry_run {
         app.require_level(operation.level()).await?;
-        let plan = move |state: &Cluster| state.check_reason(&reason).and_then(|()| state.plan_payout(&name, minimum));
+        let plan = move |state: &Cluster| {
+            state.check_reason(&reason).and_then(|()| state.plan_payout(&payout::PayoutRequest::new(&name, minimum)))
+        };
         let plan = app.read_limited(app.await_linearizable().await?, &app.capacity.lists, plan).await?.body?;
         let answer = match plan {
             PayoutPlan::Closed(payout) => closed(&payout, true),

@@ -139,6 +139,7 @@ mod tests {
             approvers: None,
             key_replacements: None,
             forgeries: None,
+            last_credit: None,
             pool_renewal: None,
         }
     }

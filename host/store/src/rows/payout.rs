@@ -1,10 +1,12 @@
 //! A payout: its summary, which is a row of the state, and its rows. Both are stored permanently, outside of the limits of
 //! history.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::RowWrite;
 use kernel::points::payout::{Payout, PayoutRow};
+use kernel::{Digest, NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::Store;
@@ -18,6 +20,20 @@ const TABLE: &str = "payouts";
 const ROWS_TABLE: &str = "payout rows";
 /// Rows of a payout per row of the table. Their positions follow from this number, so it must never change.
 const BLOCK_ROWS: usize = 256;
+/// Most entries of all cached indexes together. They take 32 MiB.
+const CACHED_ENTRIES: usize = 4 << 20;
+
+/// The first bytes of each node's and owner's key in a payout, each with a block that has the key; sorted.
+type Index = Arc<[(u32, u32)]>;
+
+/// The indexes of the payouts that were searched, by the digest of their rows. The rows never change, so an index is built at
+/// the first search, and needs no table.
+#[derive(Debug, Default)]
+pub(crate) struct Indexes(Mutex<BTreeMap<Digest, Index>>);
+
+const fn prefix(&NodeId([a, b, c, d, ..]): &NodeId) -> u32 {
+    u32::from_be_bytes([a, b, c, d])
+}
 
 pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
     each_u64_row(reader, PAYOUTS, |key, bytes| {
@@ -49,6 +65,51 @@ pub(crate) fn write_rows(
 }
 
 impl Store {
+    /// The rows of a payout whose node or owner has one of these keys, each after its position.
+    pub fn payout_rows_of(
+        &self,
+        payout: &Payout,
+        keys: &BTreeSet<NodeId>,
+    ) -> Result<Vec<(usize, PayoutRow)>, StoreError> {
+        let (index, mut blocks, mut found) = (self.payout_index(payout)?, BTreeSet::new(), Vec::new());
+        for wanted in keys.iter().map(prefix) {
+            let entries = index.iter().skip(index.partition_point(|(prefix, _)| *prefix < wanted));
+            blocks.extend(entries.take_while(|(prefix, _)| *prefix == wanted).map(|(_, block)| *block as usize));
+        }
+        for start in blocks.into_iter().map(|block| block * BLOCK_ROWS) {
+            let rows = (start..).zip(self.payout_rows(payout.number, start..start + BLOCK_ROWS)?);
+            found.extend(
+                rows.filter(|(_, row)| {
+                    keys.contains(&row.node) || row.owner.is_some_and(|owner| keys.contains(&owner))
+                }),
+            );
+        }
+        Ok(found)
+    }
+
+    fn payout_index(&self, payout: &Payout) -> Result<Index, StoreError> {
+        let cache = || self.payout_indexes.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(index) = cache().get(&payout.digest) {
+            return Ok(Arc::clone(index));
+        }
+        let rows = self.all_payout_rows(payout.number)?;
+        if rows.len() != payout.paid.members as usize {
+            return Err(StoreError::damaged(ROWS_TABLE, u64::from(payout.number), "some rows are missing"));
+        }
+        let mut entries = BTreeSet::new();
+        for (rows, block) in rows.chunks(BLOCK_ROWS).zip(0_u32..) {
+            let keys = rows.iter().flat_map(|row| [Some(row.node), row.owner]).flatten();
+            entries.extend(keys.map(|key| (prefix(&key), block)));
+        }
+        let (index, mut cache): (Index, _) = (entries.into_iter().collect(), cache());
+        cache.insert(payout.digest, Arc::clone(&index));
+        // Readers go through the payouts in order, so dropping the oldest index would make every search miss.
+        while cache.values().map(|index| index.len()).sum::<usize>() > CACHED_ENTRIES {
+            cache.pop_last();
+        }
+        Ok(index)
+    }
+
     /// All rows of a payout; none if it is not stored.
     pub fn all_payout_rows(&self, payout: u32) -> Result<Vec<PayoutRow>, StoreError> {
         self.payout_rows(payout, 0..usize::MAX)
@@ -89,6 +150,7 @@ mod tests {
             owner: draw.maybe(Draw::node),
             address: PayoutAddress::parse(&format!("account-{}", draw.number())).unwrap(),
             points: Points(draw.number() as i64),
+            points_before: None,
         }
     }
 
@@ -107,6 +169,9 @@ mod tests {
             below_minimum: share(draw),
             expelled: share(draw),
             digest: draw.digest(),
+            until_ms: None,
+            price: None,
+            returned: None,
         };
         check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "b7c71947d9dd6408");
     }

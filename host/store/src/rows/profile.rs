@@ -82,6 +82,7 @@ mod tests {
             expires_ms: draw.number(),
             request: None,
             receipts: None,
+            total: None,
         }
     }
 

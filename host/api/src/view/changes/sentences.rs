@@ -48,6 +48,7 @@ impl Sentence {
             S::KeyReplaced(_) => nodes("key_replaced", format!("replaced the key of {from}, which is now {to}")),
 
             S::Compensation => points("compensation", format!("paid a compensation of {to}")),
+            S::PayoutReturn(name) => points("payout", format!("returned rows of the payout {name}: {to}")),
             S::Payout(name) => points("payout", format!("closed the payout {name}: {to}")),
 
             S::OperatorAdded(name) => access("operator", format!("added the {to} {name}")),

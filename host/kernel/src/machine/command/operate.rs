@@ -1,5 +1,6 @@
 //! Operators' decisions, and how their requests were authorized.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -9,6 +10,7 @@ use super::Super;
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
 use crate::operator::names::OperatorRole;
+use crate::points::payout::{PayoutRequest, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
@@ -371,9 +373,21 @@ pub enum Operation {
     ClosePayout {
         #[n(0)]
         name: String,
-        /// Members with fewer points keep them.
+        /// The members of an address with fewer points keep them.
         #[n(1)]
         minimum: u64,
+    },
+    /// The same as [`Operation::ClosePayout`], with a price, a cut-off or the digest of a preview. From feature level 6 on.
+    #[n(100)]
+    ClosePayoutWith(#[n(0)] Box<PayoutRequest>),
+    /// Moves rows of a payout back to the earned points, unless they are returned already. From feature level 6 on.
+    #[n(101)]
+    ReturnPayout {
+        #[n(0)]
+        name: String,
+        /// The stored rows, each after its position, in ascending order.
+        #[n(1)]
+        rows: Vec<(u32, PayoutRow)>,
     },
 }
 

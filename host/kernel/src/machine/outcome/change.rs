@@ -120,6 +120,9 @@ pub enum ChangeSubject {
     /// The payout with this name was closed.
     #[n(16)]
     Payout(#[n(0)] String),
+    /// Rows of the payout with this name were returned.
+    #[n(201)]
+    PayoutReturn(#[n(0)] String),
     #[n(17)]
     OperatorAdded(#[n(0)] String),
     #[n(18)]
@@ -214,6 +217,7 @@ impl fmt::Display for ChangeSubject {
             Self::KeyReplaced(number) => write!(f, "key of member {number}"),
             Self::Compensation => f.write_str("compensation"),
             Self::Payout(name) => write!(f, "payout {name}"),
+            Self::PayoutReturn(name) => write!(f, "payout {name} returned"),
             Self::OperatorAdded(name) | Self::OperatorRevoked(name) => write!(f, "operator {name}"),
             Self::Permit(digest) | Self::PermitRevoked(digest) => write!(f, "join token {digest}"),
             Self::SuperPromoted(name) => write!(f, "super {name} promoted"),

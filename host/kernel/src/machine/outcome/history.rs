@@ -184,6 +184,9 @@ crate::named_enum! {
         /// Earned points that a payout took. The reason is its name.
         #[n(8)]
         Payout = "payout",
+        /// Points that went back from a payout to the earned points. The reason is the name of the payout.
+        #[n(200)]
+        PayoutReturn = "payout_return",
     }
 }
 

@@ -10,6 +10,7 @@ use crate::members::owner::key::KeyError;
 use crate::members::owner::maintenance::MaintenanceError;
 use crate::members::owner::objection::ObjectionError;
 use crate::operator::names::OperatorError;
+use crate::points::payout::PayoutError;
 use crate::policies::approval::ApprovalError;
 use crate::supers::permits::PermitError;
 use crate::{Digest, NodeId, Points, RoundId, Seat, Term};
@@ -267,6 +268,9 @@ pub enum Rejection {
         #[n(1)]
         now_ms: u64,
     },
+    /// A payout cannot be closed or returned. From feature level 6 on.
+    #[n(200)]
+    Payout(#[n(0)] PayoutError),
     /// The member cannot be removed. Nothing was done. From feature level 2 on.
     #[n(39)]
     NotRemovable {

@@ -17,7 +17,8 @@ impl SettingKey {
         match self.position {
             0..=50 => FeatureLevel(0),
             51..=54 => FeatureLevel::THREE,
-            _ => FeatureLevel::FIVE,
+            55..=57 => FeatureLevel::FIVE,
+            _ => FeatureLevel::SIX,
         }
     }
 

@@ -94,6 +94,15 @@ impl State {
         self.meta.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
     }
 
+    /// The last of a key's successors, or else the key itself.
+    pub fn latest_key(&self, key: &NodeId) -> NodeId {
+        let successor = |key: &NodeId| {
+            if let Some(KeyStatus::Replaced { by, .. }) = self.key_status(key) { Some(*by) } else { None }
+        };
+        // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
+        core::iter::successors(Some(*key), successor).take(self.wallets.len() + 1).last().unwrap_or(*key)
+    }
+
     /// Whether a key becomes that of a member at the next settlement.
     pub(crate) fn is_next_key(&self, key: &NodeId) -> bool {
         self.meta.key_replacements.iter().flatten().any(|(_, new)| new == key)

@@ -9,7 +9,7 @@ use crate::points::statement::StatementTree;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::ProofError;
 use crate::signed::tests::{id, signed};
-use crate::{Command, FeatureLevel, Genesis, Leave, Operation, Restore, Super};
+use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Super};
 
 const OWNER: u8 = 50;
 
@@ -75,7 +75,14 @@ fn a_new_owner_clears_the_address_and_a_new_key_keeps_it() {
     world.submit(KEY_REPLACEMENT_TYPE, &[51, 4], &fields).unwrap();
     world.settle(&SimulatedRound::default());
     let address = PayoutAddress::parse("buyer").unwrap();
-    let row = PayoutRow { node: id(4), name: "n".into(), owner: Some(id(51)), address, points: Points(30) };
+    let row = PayoutRow {
+        node: id(4),
+        name: "n".into(),
+        owner: Some(id(51)),
+        address,
+        points: Points(30),
+        points_before: None,
+    };
     assert_eq!(close(&mut world, "march").1, [row]);
 }
 
@@ -109,10 +116,12 @@ fn only_an_explicit_null_clears_the_address() {
 #[test]
 fn a_preview_shows_what_an_admin_then_closes() {
     let mut world = with_address();
-    let Ok(PayoutPlan::New(planned, planned_rows)) = world.state.plan_payout("march", 0) else { panic!("no plan") };
+    let Ok(PayoutPlan::New(planned, planned_rows)) = world.state.plan_payout(&PayoutRequest::new("march", 0)) else {
+        panic!("no plan")
+    };
     let (payout, rows) = close(&mut world, "march");
     assert_eq!((&Payout { index: payout.index, ..planned }, planned_rows), (&payout, rows));
-    assert_eq!(world.state.plan_payout("march", 7), Ok(PayoutPlan::Closed(payout)));
+    assert_eq!(world.state.plan_payout(&PayoutRequest::new("march", 7)), Ok(PayoutPlan::Closed(payout)));
     assert_eq!(world.state.role_for(&Operation::ClosePayout { name: "april".into(), minimum: 0 }), OperatorRole::Admin);
 }
 
@@ -144,7 +153,14 @@ fn a_statement_counts_paid_points_as_claimed() {
 #[test]
 fn the_digest_of_rows_has_the_documented_form() {
     let address = PayoutAddress::parse("ab").unwrap();
-    let row = PayoutRow { node: NodeId([1; 32]), name: "c".into(), owner: None, address, points: Points(258) };
+    let row = PayoutRow {
+        node: NodeId([1; 32]),
+        name: "c".into(),
+        owner: None,
+        address,
+        points: Points(258),
+        points_before: None,
+    };
     let bytes = [&[1; 32][..], &[0; 32], &[0, 0, 0, 0, 0, 0, 1, 2], b"\0\0\0\x02ab\0\0\0\x01c"].concat();
     assert_eq!(rows_digest([&row, &row]), Digest::of(&bytes.repeat(2)));
 }

@@ -12,7 +12,7 @@ use core::fmt::{Debug, Display};
 use super::{Auditor, Difference, Stop};
 use crate::members::{Member, Profile};
 use crate::points::ledger::Account;
-use crate::points::payout::{Payout, PayoutRow, rows_digest};
+use crate::points::payout::{Payout, PayoutRow, points_before, rows_digest};
 use crate::points::statement::Statement;
 use crate::policies::decide::Slot;
 use crate::{ChangeLogEntry, LedgerLine, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
@@ -76,9 +76,15 @@ impl Auditor {
     pub fn compare_payout(&self, derived: &Payout, rows: &[PayoutRow]) -> Result<(), Stop> {
         let subject = |part: &str| format!("{part} of the payout {}", derived.name);
         let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
+        let returned = rows.iter().enumerate().filter(|(position, _)| derived.is_returned(*position));
+        let returned: i128 = returned.map(|(_, row)| i128::from(row.points.0)).sum();
+        let sums = if derived.price.is_some() { points_before(rows) } else { Vec::new() };
+        let wrong_sums = rows.iter().zip(sums).filter(|(row, sum)| row.points_before != *sum).count();
         value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))
             .and_then(|()| value(&subject("points in the rows"), &points, &derived.paid.points.0.into()))
             .and_then(|()| value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest))
+            .and_then(|()| value(&subject("returned points"), &returned, &derived.returned_share().points.0.into()))
+            .and_then(|()| value(&subject("rows with a wrong amount"), &wrong_sums, &0))
             .map_err(|found| found.at(derived.round, derived.index))
     }
 

@@ -50,6 +50,7 @@ pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutVie
 fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Vec<PayoutRow>> {
     let convert = |row: PayoutRowView| {
         Some(PayoutRow {
+            points_before: None,
             node: NodeId::parse(&row.node).ok()?,
             name: row.name.unwrap_or_default(),
             owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,

@@ -135,6 +135,7 @@ pub(super) mod tests {
             owner: None,
             address: PayoutAddress::parse(address).unwrap(),
             points: Points(*points),
+            points_before: None,
         };
         rows.iter().map(row).collect()
     }

@@ -1,0 +1,282 @@
+//! Who a payout pays, and how its rows are booked.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{Payout, PayoutError, PayoutRow, Share, check_name, rows_digest};
+use crate::base::hasher::Hasher;
+use crate::base::limits::{MEMBERS, PAYOUTS, POINTS};
+use crate::members::Member;
+use crate::operator::operate::Decision;
+use crate::points::address::PayoutAddress;
+use crate::points::amounts::Price;
+use crate::points::ledger::Account;
+use crate::{
+    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LedgerLine, LineKind, LogIndex, MemberNumber, NodeId,
+    Operation, Points, Rejection, Reply, RowWrite, State,
+};
+
+/// The terms of a payout that is to be closed.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct PayoutRequest {
+    #[n(0)]
+    pub name: String,
+    /// The members of an address with fewer points keep them.
+    #[n(1)]
+    pub minimum: u64,
+    #[n(2)]
+    pub price: Option<Price>,
+    /// `None` pays all earned points.
+    #[n(3)]
+    pub until: Option<CutOff>,
+    /// The [`State::payout_digest`] of the preview that the operator confirmed.
+    #[n(4)]
+    pub digest: Option<Digest>,
+}
+
+impl PayoutRequest {
+    pub fn new(name: &str, minimum: u64) -> Self {
+        Self { name: name.into(), minimum, ..Self::default() }
+    }
+
+    /// The operation with the lowest feature level that has these terms.
+    pub fn into_operation(self) -> Operation {
+        match self {
+            Self { name, minimum, price: None, until: None, digest: None } => Operation::ClosePayout { name, minimum },
+            request => Operation::ClosePayoutWith(Box::new(request)),
+        }
+    }
+}
+
+/// The end of a payout's period. The state has only the present balances, so the proposing super computes from history which
+/// part of each is older. Wrong limits could delay points or pay them early, but never pay them twice.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CutOff {
+    /// Ms since 1970.
+    #[n(0)]
+    pub time_ms: u64,
+    /// The number of payouts when the limits were computed. Another payout makes them wrong.
+    #[n(1)]
+    payouts: u32,
+    /// For each member with a limit, the distance from the previous member's number, and the limit.
+    #[n(2)]
+    limits: Vec<(u32, Points)>,
+}
+
+impl CutOff {
+    /// A member's limit is its earned points less its income since `time_ms`. A member without one gets nothing.
+    pub fn new(time_ms: u64, payouts: u32, limits: impl IntoIterator<Item = (MemberNumber, Points)>) -> Self {
+        let sorted: BTreeMap<_, _> = limits.into_iter().filter(|(_, limit)| *limit > Points::ZERO).collect();
+        let mut previous = 0;
+        let step =
+            |(number, limit): (MemberNumber, Points)| (number.0 - core::mem::replace(&mut previous, number.0), limit);
+        Self { time_ms, payouts, limits: sorted.into_iter().map(step).collect() }
+    }
+
+    fn limits(&self) -> BTreeMap<MemberNumber, Points> {
+        let mut number = 0_u32;
+        let limit = |&(distance, limit): &(u32, Points)| {
+            number = number.saturating_add(distance);
+            (MemberNumber(number), limit)
+        };
+        self.limits.iter().map(limit).collect()
+    }
+}
+
+/// What closing a payout would do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PayoutPlan {
+    /// Nothing, because the name is closed already. The store has the rows.
+    Closed(Payout),
+    /// It would pay these rows.
+    New(Payout, Vec<PayoutRow>),
+}
+
+/// A row whose address is not that of its member's row in the last payout.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddressChange {
+    pub position: usize,
+    /// `None` if the member had no row.
+    pub before: Option<PayoutAddress>,
+}
+
+/// For each row, the points of the earlier rows with the same address.
+pub(crate) fn points_before(rows: &[PayoutRow]) -> Vec<Option<Points>> {
+    let mut sums: BTreeMap<&PayoutAddress, Points> = BTreeMap::new();
+    let mut all = Vec::with_capacity(rows.len());
+    for row in rows {
+        let before = sums.get(&row.address).copied();
+        sums.insert(&row.address, row.points.plus(before.unwrap_or(Points::ZERO)));
+        all.push(before);
+    }
+    all
+}
+
+impl State {
+    /// The members that a payout considers, in ascending order of key, each with the points that it may pay.
+    fn payable(&self, until: Option<&CutOff>) -> impl Iterator<Item = (&NodeId, &Member, Points)> + use<'_> {
+        let limits = until.map(CutOff::limits);
+        self.members.iter().filter_map(move |(node, member)| {
+            let limit = match &limits {
+                Some(limits) => *limits.get(&member.profile.summary().number)?,
+                None => member.hot.earned,
+            };
+            Some((node, member, limit.min(member.hot.earned)))
+        })
+    }
+
+    /// Digest of everything but the pay of rounds that can give an address more: the addresses, expulsions, compensations,
+    /// returns and other payouts. `None` below feature level 6, where a close cannot carry it.
+    pub fn payout_digest(&self, until: Option<&CutOff>) -> Option<Digest> {
+        let mut hasher = self.has_level(FeatureLevel::SIX).then(Hasher::default)?;
+        hasher.update((self.payouts.len() as u64).to_be_bytes());
+        hasher.update(self.meta.last_credit.map_or(0, |index| index.0).to_be_bytes());
+        for (node, member, _) in self.payable(until) {
+            if let Some(address) = self.accepted_address(member).filter(|_| self.check_key(node).is_ok()) {
+                hasher.update(member.profile.summary().number.0.to_be_bytes());
+                hasher.update((address.as_str().len() as u32).to_be_bytes());
+                hasher.update(address.as_str().as_bytes());
+            }
+        }
+        Some(hasher.finish())
+    }
+
+    /// The rows of a plan whose address differs from the last payout, which had `last_rows`.
+    pub fn address_changes(&self, rows: &[PayoutRow], last_rows: &[PayoutRow]) -> Vec<AddressChange> {
+        let last: BTreeMap<_, _> = last_rows.iter().map(|row| (self.latest_key(&row.node), &row.address)).collect();
+        let change = |(position, row): (usize, &PayoutRow)| {
+            let before = last.get(&row.node).copied();
+            (before != Some(&row.address)).then(|| AddressChange { position, before: before.cloned() })
+        };
+        rows.iter().enumerate().filter_map(change).collect()
+    }
+
+    fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
+        if self.payouts.len() >= PAYOUTS {
+            return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
+        }
+        let (until, now_ms) = (request.until.as_ref(), self.meta.stamp_ms);
+        if until.is_some_and(|until| until.limits.len() as u64 > MEMBERS) {
+            return Err(Rejection::OutOfBounds { what: "members".into(), min: 0, max: MEMBERS });
+        }
+        if until.is_some_and(|until| until.time_ms > now_ms) {
+            return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms }));
+        }
+        if until.is_some_and(|until| until.payouts as usize != self.payouts.len())
+            || request.digest.is_some_and(|digest| Some(digest) != self.payout_digest(until))
+        {
+            return Err(Rejection::Payout(PayoutError::Changed));
+        }
+        Ok(())
+    }
+
+    /// What closing a payout would do now. A name that is closed stays so, whatever the other terms.
+    pub fn plan_payout(&self, request: &PayoutRequest) -> Result<PayoutPlan, Rejection> {
+        check_name(&request.name)?;
+        let out_of_bounds = || Rejection::OutOfBounds { what: "minimum".into(), min: 0, max: POINTS as u64 };
+        let minimum = i64::try_from(request.minimum).ok().filter(|points| *points <= POINTS);
+        let minimum = Points(minimum.ok_or_else(out_of_bounds)?);
+        if let Some(closed) = self.payout(&request.name) {
+            return Ok(PayoutPlan::Closed(closed.clone()));
+        }
+        self.check_new_payout(request)?;
+        let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];
+        let mut candidates = Vec::new();
+        // For each address, the points that it lacks for the minimum.
+        let mut lacking: BTreeMap<&PayoutAddress, Points> = BTreeMap::new();
+        for (node, member, points) in self.payable(request.until.as_ref()).filter(|(.., points)| points.0 > 0) {
+            match self.accepted_address(member) {
+                None => without_address.add(points),
+                // An expulsion is how an operator keeps money from the thief of a key. An admission takes it back.
+                Some(_) if self.check_key(node).is_err() => expelled.add(points),
+                Some(address) => {
+                    // A member that left would never reach the minimum.
+                    let has_left = member.hot.queue_state.is_out() || member.retirement().is_some();
+                    let lacks = lacking.entry(address).or_insert(minimum);
+                    *lacks = lacks.minus(if has_left { minimum } else { points });
+                    candidates.push((node, member, address, points));
+                }
+            }
+        }
+        let mut rows = Vec::new();
+        for (node, member, address, points) in candidates {
+            let is_below = if self.has_level(FeatureLevel::SIX) {
+                lacking.get(address).is_some_and(|lacks| *lacks > Points::ZERO)
+            } else {
+                points < minimum
+            };
+            if is_below {
+                below_minimum.add(points);
+                continue;
+            }
+            paid.add(points);
+            let (name, owner) = (member.profile.name.clone(), member.owner_key());
+            rows.push(PayoutRow { node: *node, name, owner, address: address.clone(), points, points_before: None });
+        }
+        if let Some(price) = &request.price {
+            price.check(paid.points.0.unsigned_abs()).map_err(|error| Rejection::Payout(PayoutError::Price(error)))?;
+            let sums = points_before(&rows);
+            rows.iter_mut().zip(sums).for_each(|(row, before)| row.points_before = before);
+        }
+        let payout = Payout {
+            number: self.payouts.len() as u32 + 1,
+            name: request.name.clone(),
+            index: LogIndex(0),
+            round: self.meta.settled,
+            time_ms: self.meta.stamp_ms,
+            minimum,
+            paid,
+            without_address,
+            below_minimum,
+            expelled,
+            digest: rows_digest(&rows),
+            until_ms: request.until.as_ref().map(|until| until.time_ms),
+            price: request.price.clone(),
+            returned: None,
+        };
+        Ok(PayoutPlan::New(payout, rows))
+    }
+
+    pub(crate) fn close_payout(
+        &mut self,
+        request: &PayoutRequest,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let (payout, rows) = match self.plan_payout(request)? {
+            PayoutPlan::Closed(payout) => return Ok(Reply::Payout { payout: Box::new(payout), is_new: false }),
+            PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
+        };
+        self.pay_rows((*payout).clone(), rows, fx);
+        let to = payout.paid.describe();
+        decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, fx);
+        fx.events.push(ClusterEvent::Payout(payout.clone()));
+        Ok(Reply::Payout { payout, is_new: true })
+    }
+
+    /// Takes the points of each row from its member, which must have them, and stores the payout.
+    pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, fx: &mut Effects) {
+        let level = self.meta.level;
+        for row in &rows {
+            let Some(member) = self.members.get_mut(&row.node) else { continue };
+            if member.store_claimed(level) {
+                fx.store_profile(row.node, member);
+            }
+            member.hot.earned = member.hot.earned.minus(row.points);
+            member.hot.claimed = member.hot.claimed.plus(row.points);
+            fx.store_hot(member.profile.summary().number);
+            let from = Account::Earned(row.node);
+            let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.meta.stamp_ms);
+            fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
+        }
+        let rows = RowWrite::PayoutRows(payout.number, Arc::from(rows));
+        fx.writes.extend([RowWrite::Payout(Box::new(payout.clone())), rows]);
+        self.payouts.insert(payout.number, payout);
+    }
+}

@@ -1,0 +1,170 @@
+//! Returns: rows of a payout go back to the earned points of their members, because their transfer failed or the payout was a
+//! mistake. The rows stay stored, and the summary marks them.
+//!
+//! The state has no rows, so the command carries them. `apply` lets no position return twice, and no more points return than
+//! were paid. An audit compares the returned points with the stored rows.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{Payout, PayoutError, PayoutRow, Share};
+use crate::base::limits::RETURNED_ROWS;
+use crate::members::owner::key::OwnerKey;
+use crate::members::owner::{OwnerData, Retirement};
+use crate::operator::operate::Decision;
+use crate::points::address::PayoutAddress;
+use crate::points::ledger::Account;
+use crate::{
+    ChangeSubject, Effects, Ip, Join, LedgerLine, LineKind, NodeId, Points, ProtocolVersion, Rejection, Reply,
+    RowWrite, State,
+};
+
+/// The returned rows of a payout.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Returned {
+    #[n(0)]
+    pub share: Share,
+    /// One bit for each position, the lowest bit first.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    positions: Vec<u8>,
+}
+
+impl Returned {
+    fn contains(&self, position: usize) -> bool {
+        self.positions.get(position / 8).is_some_and(|byte| byte & (1 << (position % 8)) != 0)
+    }
+
+    fn add(&mut self, position: usize, points: Points) {
+        self.positions.resize(self.positions.len().max(position / 8 + 1), 0);
+        if let Some(byte) = self.positions.get_mut(position / 8) {
+            *byte |= 1 << (position % 8);
+        }
+        self.share.add(points);
+    }
+}
+
+impl Payout {
+    /// Whether the row at a position, from 0, was returned.
+    pub fn is_returned(&self, position: usize) -> bool {
+        self.returned.as_ref().is_some_and(|returned| returned.contains(position))
+    }
+
+    /// The number of returned rows, and their points.
+    pub fn returned_share(&self) -> Share {
+        self.returned.as_ref().map_or_else(Share::default, |returned| returned.share)
+    }
+}
+
+impl State {
+    /// What a return of these rows, in ascending order of position, would move. Rows that are returned already do not count.
+    pub fn plan_return(&self, name: &str, rows: &[(u32, PayoutRow)]) -> Result<Share, Rejection> {
+        let payout = self.payout(name).ok_or(Rejection::Payout(PayoutError::Unknown))?;
+        let is_valid = |(position, row): &(u32, PayoutRow)| {
+            *position < payout.paid.members
+                && row.points > Points::ZERO
+                && PayoutAddress::parse(row.address.as_str()).is_ok()
+        };
+        let (mut share, mut removed) = (Share::default(), BTreeSet::new());
+        for (_, row) in rows.iter().filter(|(position, _)| !payout.is_returned(*position as usize)) {
+            share.add(row.points);
+            removed.extend(Some(self.latest_key(&row.node)).filter(|node| !self.members.contains_key(node)));
+        }
+        if !rows.iter().all(is_valid)
+            || !rows.is_sorted_by(|earlier, later| earlier.0 < later.0)
+            || share.points > payout.paid.points.minus(payout.returned_share().points)
+        {
+            return Err(Rejection::Payout(PayoutError::WrongRows));
+        }
+        let limit = self.meta.settings.known_members();
+        if !removed.is_empty() && (self.members.len() + removed.len()) as u64 > limit {
+            let what = format!("the table of members, which must take the removed ones again: at most {limit}");
+            return Err(Rejection::Full { what });
+        }
+        Ok(share)
+    }
+
+    pub(crate) fn return_payout(
+        &mut self,
+        name: &str,
+        rows: &[(u32, PayoutRow)],
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if rows.len() > RETURNED_ROWS {
+            return Err(Rejection::OutOfBounds { what: "rows".into(), min: 0, max: RETURNED_ROWS as u64 });
+        }
+        let share = self.plan_return(name, rows)?;
+        let mut payout = self.payout(name).cloned().ok_or(Rejection::Payout(PayoutError::Unknown))?;
+        if share.members == 0 {
+            return Ok(Reply::Payout { payout: Box::new(payout), is_new: false });
+        }
+        for (position, row) in rows {
+            if !payout.is_returned(*position as usize) {
+                payout.returned.get_or_insert_default().add(*position as usize, row.points);
+                self.return_row(&payout, row, fx);
+            }
+        }
+        self.meta.last_credit = Some(fx.index);
+        self.payouts.insert(payout.number, payout.clone());
+        fx.writes.push(RowWrite::Payout(Box::new(payout.clone())));
+        decision.log_change(ChangeSubject::PayoutReturn(payout.name.clone()), String::new(), share.describe(), fx);
+        Ok(Reply::Payout { payout: Box::new(payout), is_new: true })
+    }
+
+    fn return_row(&mut self, payout: &Payout, row: &PayoutRow, fx: &mut Effects) {
+        let (node, level) = (self.latest_key(&row.node), self.meta.level);
+        if !self.members.contains_key(&node) {
+            self.recreate_member(node, row, fx);
+        }
+        let Some(member) = self.members.get_mut(&node) else { return };
+        member.hot.earned = member.hot.earned.plus(row.points);
+        // The totals of a member that was removed since the payout began at zero again.
+        if member.profile.joined <= payout.round {
+            member.hot.claimed = member.hot.claimed.minus(row.points).max(Points::ZERO);
+        }
+        if member.store_claimed(level) {
+            fx.store_profile(node, member);
+        }
+        fx.store_hot(member.profile.number);
+        let to = Account::Earned(node);
+        let line = self.ledger_line(LineKind::PayoutReturn, Account::Paid, to, row.points, self.meta.stamp_ms);
+        fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
+    }
+
+    /// Makes a removed key a member that has just left, with the last known owner and address.
+    fn recreate_member(&mut self, node: NodeId, row: &PayoutRow, fx: &mut Effects) {
+        let join = Join {
+            node,
+            name: row.name.clone(),
+            version: ProtocolVersion::default(),
+            software: String::new(),
+            ip: Ip::V4([0; 4]),
+            port: 0,
+            rest: None,
+            now_ms: self.meta.stamp_ms,
+            service: None,
+            invitation: None,
+        };
+        let group = self.update_network_group(&join);
+        self.add_member(&join, group, join.now_ms);
+        let retired_ms = self.wallets.get(&node).and_then(|wallet| wallet.retired_ms);
+        let Some(member) = self.members.get_mut(&node) else { return };
+        member.hot.left_at = self.meta.settled;
+        member.profile.owner = Some(Box::new(OwnerData {
+            key: row.owner.map(OwnerKey::new),
+            payout_address: Some(row.address.clone()),
+            retirement: retired_ms.map(|time_ms| Retirement { time_ms, reason: String::new(), paid: Points::ZERO }),
+            ..OwnerData::default()
+        }));
+        // Those at the removal are newer than those of the row.
+        self.restore_owner(node, fx);
+        if let Some(member) = self.members.get(&node) {
+            fx.store_profile(node, member);
+        }
+    }
+}
