@@ -141,6 +141,7 @@ mod tests {
             forgeries: None,
             last_credit: None,
             pool_renewal: None,
+            change_requests: None,
         }
     }
 
