@@ -77,3 +77,17 @@ named_enum! {
         KeyReplaced = "key_replaced",
     }
 }
+
+named_enum! {
+    /// The `code` of a warning about closing or returning a payout.
+    pub enum PayoutWarningCode {
+        Empty = "empty",
+        SimilarName = "similar_name",
+        NoCutOff = "no_cut_off",
+        NoDecimals = "no_decimals",
+        RoundedToZero = "rounded_to_zero",
+        PriceNotKept = "price_not_kept",
+        SameAddress = "same_address",
+        OtherOwner = "other_owner",
+    }
+}

@@ -45,7 +45,10 @@ impl Period {
 }
 
 /// Parses a time. For a day or month, returns its start, or the start of the next one.
-fn parse_time(parameter: &str, text: &str, zone: &TimeZone, is_end: bool) -> Result<u64, Problem> {
+///
+/// # Errors
+/// `bad_query`, which names the `parameter`.
+pub fn parse_time(parameter: &str, text: &str, zone: &TimeZone, is_end: bool) -> Result<u64, Problem> {
     let text = text.trim();
     let time = crate::text::parse_time(text).or_else(|| {
         // In a URL, a `+` that is not escaped means a space.

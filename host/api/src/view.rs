@@ -77,7 +77,8 @@ pub use owner::{
 };
 pub use paging::{HistoryLinks, PageLinks, SinceView};
 pub use payouts::{
-    ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows, PayoutView, Payouts,
+    AddressChange, ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows,
+    PayoutSum, PayoutTerms, PayoutView, PayoutWarning, Payouts, ReturnAnswer, ReturnPayoutBody,
 };
 pub use policies::{PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas};
 pub use reach::{HistoryNeed, HistoryReach};

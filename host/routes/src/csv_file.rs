@@ -39,9 +39,9 @@ pub fn has_no_pages() -> Problem {
 }
 
 /// Writes lines, after the header if there is one. Users' texts must have passed `plain::for_spreadsheet`.
-pub fn lines<const N: usize>(
-    header: Option<[&str; N]>,
-    rows: impl IntoIterator<Item = [String; N]>,
+pub fn lines<'a>(
+    header: Option<impl IntoIterator<Item = &'a str>>,
+    rows: impl IntoIterator<Item = impl IntoIterator<Item = String>>,
 ) -> Result<Bytes, Problem> {
     let write = || -> Result<Vec<u8>, csv::Error> {
         let mut writer = csv::Writer::from_writer(Vec::new());

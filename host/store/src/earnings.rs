@@ -79,11 +79,26 @@ pub struct Earnings {
     pub caveats: Vec<BTreeSet<Caveat>>,
 }
 
+/// History as it was at one moment.
+pub struct EarningsReader(ReadTransaction);
+
 impl Store {
+    /// Fixes the history that [`EarningsReader::earnings`] reads. Later commands do not change it.
+    pub fn earnings_reader(&self) -> Result<EarningsReader, StoreError> {
+        self.reader().map(EarningsReader)
+    }
+
+    /// [`EarningsReader::earnings`] for the present history.
+    pub fn earnings(&self, earners: &[Earner], edges_ms: &[u64]) -> Result<Option<Earnings>, StoreError> {
+        self.earnings_reader()?.earnings(earners, edges_ms)
+    }
+}
+
+impl EarningsReader {
     /// The income of some nodes in the periods between ascending `edges_ms`. A period includes its first edge. `None` if
     /// that would take too long, because there are too many ledger lines, or rounds without subtotals.
-    pub fn earnings(&self, earners: &[Earner], edges_ms: &[u64]) -> Result<Option<Earnings>, StoreError> {
-        let (reader, periods) = (self.reader()?, edges_ms.len().saturating_sub(1));
+    pub fn earnings(self, earners: &[Earner], edges_ms: &[u64]) -> Result<Option<Earnings>, StoreError> {
+        let (reader, periods) = (self.0, edges_ms.len().saturating_sub(1));
         let (from_ms, to_ms) = (edges_ms.first().copied().unwrap_or(0), edges_ms.last().copied().unwrap_or(0));
         let mut tally = Tally {
             reader: &reader,

@@ -57,7 +57,7 @@ pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use damage::{Damage, FileKind};
 pub use disk::{Disk, segments_folder};
-pub use earnings::{Caveat, Earner, Earnings, Income};
+pub use earnings::{Caveat, Earner, Earnings, EarningsReader, Income};
 pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};

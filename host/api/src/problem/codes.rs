@@ -105,6 +105,11 @@ codes! {
         "choose another name; for a new token or role, run `pingward operators revoke NAME` first";
     UnknownPayout "unknown_payout" 404 "there is no such payout",
         "no payout has this name", "`pingward payout list` shows the names";
+    BadCutOff "bad_cut_off" 409 "a payout cannot have this cut-off",
+        "the time has not come, lies before the end of an earlier payout, or history cannot tell what was earned since",
+        "choose another time; nothing was done";
+    NotInPayout "not_in_payout" 404 "the payout has no row with this address",
+        "the address is mistyped, or another payout has it", "`pingward payout show NAME` lists the addresses";
     CrossSite "cross_site" 403 "a browser sent this request from another site",
         "a page of another origin made the request, or a proxy did not forward the Host header",
         "use the command line, or a page that this node serves; let the proxy send the Host header that it received";
@@ -343,7 +348,7 @@ codes! {
         "the limit of joins, or of this key's signed requests, in this round is reached; the request had no effect",
         "retry after the next round; send a signed request unchanged";
     Changed "changed" 412 "the resource changed since you read it",
-        "the tag in If-Match is outdated: another client changed the resource",
+        "the tag in If-Match or the digest of a preview is outdated: another client changed the resource",
         "somebody else has changed it: look at the current values, then decide again";
     BadIfMatch "bad_if_match" 400 "the If-Match header is invalid",
         "the header is empty or not plain text, or the route changes a resource without a tag",

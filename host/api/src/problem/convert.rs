@@ -4,6 +4,7 @@ use crate::text::format_utc;
 use kernel::base::format::pluralize;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use kernel::points::payout::PayoutError;
 use kernel::supers::permits::PermitError;
 use kernel::{Points, Rejection};
 use wire::GroupError;
@@ -90,7 +91,7 @@ impl From<Rejection> for Problem {
                 .with("round", round.0)
                 .with("time_ms", now_ms)
             }
-            Rejection::Payout(error) => Self::new(Code::BadJson, error.to_string()),
+            Rejection::Payout(error) => error.into(),
             Rejection::Retired => Self::of(Code::Retired),
             Rejection::Maintenance(error) => error.into(),
             Rejection::Objection(error) => error.into(),
@@ -183,6 +184,22 @@ impl From<Rejection> for Problem {
                     .with("min", min)
                     .with("max", max)
             }
+        }
+    }
+}
+
+impl From<PayoutError> for Problem {
+    fn from(error: PayoutError) -> Self {
+        let detail = error.to_string();
+        match error {
+            PayoutError::Changed => Self::new(Code::Changed, detail).hint("look at a new preview, then decide again"),
+            PayoutError::Unknown => Self::of(Code::UnknownPayout),
+            PayoutError::FutureCutOff { now_ms } => {
+                Self::new(Code::BadCutOff, format!("until: {detail}; the cluster's time is {}", format_utc(now_ms)))
+                    .hint("wait for the end of the period, or choose an earlier time")
+            }
+            PayoutError::Price(_) => Self::new(Code::BadJson, detail),
+            PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }
     }
 }

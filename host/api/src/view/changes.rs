@@ -71,7 +71,7 @@ pub struct ChangeView {
     pub routine: bool,
     /// The slot of a change of policies; otherwise null.
     pub slot: Option<String>,
-    /// The name of a closed payout; otherwise null.
+    /// The name of a payout that was closed or returned; otherwise null.
     pub payout: Option<String>,
     /// The nodes that `text` names.
     #[serde(default)]
@@ -241,7 +241,11 @@ impl ChangeView {
                     | (Some(PolicyStep::Staged), Some(AuthMethod::File))
             ),
             slot: slot.map(|slot| slot.name().into()),
-            payout: if let Some(ChangeSubject::Payout(name)) = subject { Some(name) } else { None },
+            payout: if let Some(ChangeSubject::Payout(name) | ChangeSubject::PayoutReturn(name)) = subject {
+                Some(name)
+            } else {
+                None
+            },
             nodes: keys.iter().filter_map(|key| context.nodes.get(key).cloned()).collect(),
             diff,
         }

@@ -1,34 +1,44 @@
 //! Payouts and their rows, as JSON.
 
-use std::cmp::Reverse;
+mod changes;
 
+use kernel::points::amounts::Basis;
 use kernel::points::payout::{Payout, PayoutRow, Share};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, non_empty, nonzero_round};
 
-/// Number of rows in a preview.
-const PREVIEW_ROWS: usize = 20;
+pub use changes::{ClosePayoutBody, PayoutAnswer, PayoutPreview, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 
-/// The body of a request that closes a payout.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ClosePayoutBody {
-    /// The name of the payout, such as `2027-01`. A name is closed only once.
-    pub name: String,
-    /// Members with fewer earned points keep them. The default is 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub minimum: Option<i64>,
-    /// Only return what would be paid now.
-    #[serde(default)]
-    pub dry_run: bool,
-    /// The reason for the change log.
-    #[serde(default)]
-    pub reason: String,
+/// The period and the price of a payout. Amounts are decimal numbers of whole tokens, in strings so that no digit is lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PayoutTerms {
+    /// The cut-off: it pays only points that were earned before this time, ms since 1970. Null if it pays all points.
+    pub until_ms: Option<u64>,
+    /// The amount for one point; null if it has a budget or no price.
+    pub rate: Option<String>,
+    /// The amount for all its points; null if it has a rate or no price.
+    pub budget: Option<String>,
+    /// The number of decimals of the currency; null without a price.
+    pub decimals: Option<u8>,
 }
 
-/// A closed payout. It never changes.
+impl PayoutTerms {
+    /// The terms of a payout.
+    pub fn of(payout: &Payout) -> Self {
+        let price = payout.price.as_ref();
+        let value = |basis| price.filter(|price| price.basis == basis).map(|price| price.value.clone());
+        Self {
+            until_ms: payout.until_ms,
+            rate: value(Basis::Rate),
+            budget: value(Basis::Budget),
+            decimals: price.map(|price| price.decimals.get()),
+        }
+    }
+}
+
+/// A closed payout. Only `returned` can change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutView {
     /// Its name.
@@ -37,18 +47,25 @@ pub struct PayoutView {
     pub number: u64,
     /// When it was closed, ms since 1970.
     pub time_ms: u64,
-    /// The last round whose points it includes; null if none was settled.
+    /// The last settled round when it was closed; null if none was settled.
     pub round: Option<u64>,
     /// Log index of the command that closed it.
     pub index: u64,
-    /// Members with fewer earned points kept them.
+    /// The members of an address with fewer points kept them.
     pub minimum: i64,
     /// Number of rows: one for each member that was paid.
     pub rows: u64,
-    /// The sum of the rows' points.
+    /// The sum of the rows' points, with those of returned rows.
     pub points: i64,
     /// Digest of the rows, which the cluster's state has too.
     pub digest: String,
+    /// The rows whose points went back to their members.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub returned: MembersAndPoints,
+    /// Its period and price.
+    #[serde(flatten)]
+    pub terms: PayoutTerms,
 }
 
 impl PayoutView {
@@ -64,6 +81,8 @@ impl PayoutView {
             rows: payout.paid.members.into(),
             points: payout.paid.points.0,
             digest: payout.digest.to_string(),
+            returned: payout.returned_share().into(),
+            terms: PayoutTerms::of(payout),
         }
     }
 }
@@ -83,60 +102,17 @@ impl From<Share> for MembersAndPoints {
     }
 }
 
-/// What a payout would pay now. Members without earned points are not counted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct PayoutPreview {
-    /// The name of the payout.
-    pub name: String,
-    /// Members with fewer earned points keep them.
-    pub minimum: i64,
-    /// The members that would be paid.
-    pub paid: MembersAndPoints,
-    /// The members that keep their points because they have no payout address.
-    pub without_address: MembersAndPoints,
-    /// The members that keep their points because they have less than the minimum.
-    pub below_minimum: MembersAndPoints,
-    /// The members that keep their points because their keys are expelled.
-    pub withheld: MembersAndPoints,
-    /// The 20 rows with the most points, the largest first.
-    pub largest_rows: Vec<PayoutRowView>,
-}
-
-impl PayoutPreview {
-    /// Converts the plan of a payout.
-    pub fn of(payout: &Payout, rows: &[PayoutRow]) -> Self {
-        let mut largest: Vec<_> = rows.iter().collect();
-        largest.sort_by_key(|row| Reverse(row.points));
-        Self {
-            name: payout.name.clone(),
-            minimum: payout.minimum.0,
-            paid: payout.paid.into(),
-            without_address: payout.without_address.into(),
-            below_minimum: payout.below_minimum.into(),
-            withheld: payout.expelled.into(),
-            largest_rows: largest.into_iter().take(PREVIEW_ROWS).map(PayoutRowView::of).collect(),
-        }
-    }
-}
-
-/// The answer to a request that closes a payout. Exactly one of `payout` and `preview` is set.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct PayoutAnswer {
-    /// Whether the payout was closed before, so that this request has moved no points.
-    pub repeated: bool,
-    /// The payout; null for a dry run with a new name.
-    pub payout: Option<PayoutView>,
-    /// What would be paid; null unless this is a dry run with a new name.
-    pub preview: Option<PayoutPreview>,
-}
-
 /// A page of payouts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Payouts {
     /// The payouts, oldest first.
     pub payouts: Vec<PayoutView>,
-    /// The sum of the points of all payouts, on all pages.
+    /// The sum of the points of all payouts, on all pages, without returned rows.
     pub total_points: i64,
+    /// Whether the network makes payouts: one is closed, or the setting `payouts.addresses` requires a form.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub makes_payouts: bool,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,
@@ -155,18 +131,63 @@ pub struct PayoutRowView {
     pub address: String,
     /// The points, above zero.
     pub points: i64,
+    /// What the points are worth; null if the payout has no price. The rows of an address add up to its transfer.
+    pub amount: Option<String>,
+    /// Whether the points went back to the member, so that this row must not be paid.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub returned: bool,
+    /// Set in a preview if the last payout did not pay this member at this address; otherwise null.
+    pub address_change: Option<AddressChange>,
+}
+
+/// How the address of a row differs from the last payout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AddressChange {
+    /// The member's address in that payout; null if it had no row there.
+    pub previous: Option<String>,
 }
 
 impl PayoutRowView {
-    /// Converts a row.
-    pub fn of(row: &PayoutRow) -> Self {
+    /// Converts the row at a position of a payout, from 0.
+    pub fn of(payout: &Payout, position: usize, row: &PayoutRow) -> Self {
         Self {
             node: row.node.to_string(),
             name: non_empty(&row.name),
             owner: row.owner.map(|owner| owner.to_string()),
             address: row.address.as_str().into(),
             points: row.points.0,
+            amount: amount(payout, [row]),
+            returned: payout.is_returned(position),
+            address_change: None,
         }
+    }
+}
+
+/// What some rows of a payout are worth together; `None` without a price.
+fn amount<'a>(payout: &Payout, rows: impl IntoIterator<Item = &'a PayoutRow>) -> Option<String> {
+    let decimals = payout.price.as_ref()?.decimals;
+    let units = rows.into_iter().try_fold(0_u128, |sum, row| sum.checked_add(payout.amount_of(row)?))?;
+    Some(decimals.format(units))
+}
+
+/// The sums of some rows of a payout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PayoutSum {
+    /// Number of rows.
+    pub members: u64,
+    /// The sum of their points.
+    pub points: i64,
+    /// The sum of their amounts; null if the payout has no price.
+    pub amount: Option<String>,
+}
+
+impl PayoutSum {
+    /// Adds up rows, each with its position. Returned rows do not count.
+    pub fn of(payout: &Payout, rows: &[(usize, PayoutRow)]) -> Self {
+        let paid = || rows.iter().filter(|(position, _)| !payout.is_returned(*position)).map(|(_, row)| row);
+        let points = paid().map(|row| row.points.0).fold(0, i64::saturating_add);
+        Self { members: paid().count() as u64, points, amount: amount(payout, paid()) }
     }
 }
 
@@ -175,8 +196,10 @@ impl PayoutRowView {
 pub struct PayoutRows {
     /// The payout.
     pub payout: PayoutView,
-    /// The rows, ordered by `node`.
+    /// The rows, ordered by `node` unless `sort` is given.
     pub rows: Vec<PayoutRowView>,
+    /// With `search` or `sort`, the sums of the rows on all pages, without returned ones; otherwise null.
+    pub total: Option<PayoutSum>,
     /// The neighbouring pages.
     #[serde(flatten)]
     pub links: PageLinks,

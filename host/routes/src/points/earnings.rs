@@ -26,6 +26,7 @@ use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_nodes};
 
 pub use calendar::Calendar;
+pub(super) use calendar::parse_zone;
 
 /// Maximum number of items in `keys`.
 const MAX_KEYS: usize = 1_000;

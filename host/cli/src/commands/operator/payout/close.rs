@@ -46,7 +46,7 @@ impl Close {
     pub async fn run(self) -> Result<(), Failure> {
         let (api, output) = (self.connection.operator_api()?, self.connection.output);
         let (name, reason) = (self.name.clone(), self.reason.clone().unwrap_or_default());
-        let body = ClosePayoutBody { name, minimum: self.minimum, dry_run: true, reason };
+        let body = ClosePayoutBody { name, minimum: self.minimum, dry_run: true, reason, ..ClosePayoutBody::default() };
         let mut answer = api.send(Method::POST, ROUTE, &body).await?;
         if let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) {
             self.confirm.preview(output, &format!("{}\n", preview_text(&preview)))?;

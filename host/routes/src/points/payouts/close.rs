@@ -1,0 +1,121 @@
+//! Previewing and closing a payout.
+
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutView};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::State as Cluster;
+use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
+use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRequest};
+use kernel::{Digest, FeatureLevel, Rejection, Reply};
+use rest::input::JsonBody;
+
+use super::{bad_field, cut_off, read_all_rows, warnings};
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{propose_operation, unexpected_reply};
+use crate::response::ChangeResponse;
+
+/// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
+///
+/// A name is closed only once. Repeating the request, also with other terms or other capitals, moves nothing and
+/// returns the same payout with `repeated`. pingward sends no money.
+#[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", request_body = ClosePayoutBody,
+    responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
+        (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
+        (status = 409, description = "bad_cut_off"), (status = 412, description = "changed")))]
+pub async fn close(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<ClosePayoutBody>,
+) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
+    let (mut request, mut later) = (parse(&body)?, MembersAndPoints::default());
+    if let Some(until_ms) = cut_off::parse(body.until.as_deref(), body.tz.as_deref())? {
+        app.require_level(FeatureLevel::SIX).await?;
+        // A repeat must get its answer even if history no longer reaches back to the cut-off.
+        let name = body.name.clone();
+        let read = move |state: &Cluster| state.payout(&name).cloned();
+        if let Some(payout) = app.read(app.await_linearizable().await?, read).await?.body {
+            return Ok(closed(&payout, false));
+        }
+        let (until, kept) = cut_off::compute(&app, until_ms).await?;
+        (request.until, later) = (Some(until), kept);
+    }
+    if body.dry_run {
+        return preview(&app, body, request, later).await;
+    }
+    let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
+    let Reply::Payout { payout, is_new } = &reply else { return Err(unexpected_reply(&reply)) };
+    Ok(closed(payout, *is_new))
+}
+
+fn closed(payout: &Payout, is_new: bool) -> ChangeResponse<PayoutAnswer> {
+    let answer = PayoutAnswer { repeated: !is_new, payout: Some(PayoutView::of(payout)), preview: None };
+    ChangeResponse(if is_new { StatusCode::CREATED } else { StatusCode::OK }, answer)
+}
+
+/// The request without its cut-off.
+fn parse(body: &ClosePayoutBody) -> Result<PayoutRequest, Problem> {
+    let minimum = u64::try_from(body.minimum.unwrap_or(1))
+        .map_err(|_| bad_field("minimum", "expected a number of points that is not negative"))?;
+    payout::check_name(&body.name)?;
+    let digest = body.preview_digest.as_deref().map(str::parse::<Digest>).transpose();
+    let digest = digest.map_err(|error| bad_field("preview_digest", error))?;
+    Ok(PayoutRequest { price: parse_price(body)?, digest, ..PayoutRequest::new(&body.name, minimum) })
+}
+
+fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
+    let (field, basis, text) = match (&body.rate, &body.budget) {
+        (Some(rate), None) => ("rate", Basis::Rate, rate),
+        (None, Some(budget)) => ("budget", Basis::Budget, budget),
+        (Some(_), Some(_)) => return Err(bad_field("budget", "a payout has a rate or a budget, not both")),
+        (None, None) if body.decimals.is_some() => return Err(bad_field("decimals", "give a rate or a budget too")),
+        (None, None) => return Ok(None),
+    };
+    let decimals = body.decimals.unwrap_or(0);
+    if decimals > MAX_DECIMALS {
+        return Err(bad_field("decimals", format!("a currency has at most {MAX_DECIMALS}")));
+    }
+    Price::new(basis, text, Decimals::new(decimals)).map(Some).map_err(|error| bad_field(field, error))
+}
+
+async fn preview(
+    app: &App,
+    body: ClosePayoutBody,
+    request: PayoutRequest,
+    later: MembersAndPoints,
+) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
+    app.require_level(request.clone().into_operation().level()).await?;
+    let last = |state: &Cluster| state.payouts.values().rev().find(|payout| payout.paid.members > 0).cloned();
+    let last_rows = match app.read(app.await_linearizable().await?, last).await?.body {
+        Some(last) => Some(read_all_rows(app, &last).await?),
+        None => None,
+    };
+    let (part, now_ms) = (Arc::clone(&app.part), app.part.group.now_ms());
+    let answer = move || -> Result<_, Rejection> {
+        // The rows and the digest must come from the same state. The rest is done without its lock.
+        let (plan, digest, changes, mut warnings) = part.group.read(|state| -> Result<_, Rejection> {
+            state.check_reason(&body.reason)?;
+            let plan = state.plan_payout(&request)?;
+            let (changes, warnings) = match &plan {
+                PayoutPlan::Closed(_) => (None, Vec::new()),
+                PayoutPlan::New(payout, rows) => (
+                    last_rows.map(|last_rows| state.address_changes(rows, &last_rows)),
+                    warnings::about_terms(state, payout, now_ms),
+                ),
+            };
+            Ok((plan, state.payout_digest(request.until.as_ref()), changes.unwrap_or_default(), warnings))
+        })?;
+        let (payout, rows) = match plan {
+            PayoutPlan::Closed(payout) => return Ok(closed(&payout, false)),
+            PayoutPlan::New(payout, rows) => (payout, rows),
+        };
+        warnings.extend(warnings::about_amounts(&payout, &rows, body.decimals.is_some()));
+        let preview = PayoutPreview::of(&payout, &rows, changes, digest, body.all_rows);
+        let preview = Some(PayoutPreview { later, warnings, ..preview });
+        Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
+    };
+    Ok(app.capacity.lists.run(app.capacity_timeout(), answer).await??)
+}

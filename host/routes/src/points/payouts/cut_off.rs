@@ -1,0 +1,102 @@
+//! The cut-off of a payout: which part of each member's earned points is older than a time.
+//!
+//! That part is the balance less the income since then, which `earnings` also reports. So a claim takes the oldest points
+//! first, and a returned row counts as old. Later rounds and penalties change both figures alike, so the difference stays
+//! right while the command is in flight.
+
+use std::sync::Arc;
+
+use api::period::parse_time;
+use api::problem::{Code, Problem};
+use api::text::format_utc;
+use api::view::{Amounts, MembersAndPoints};
+use kernel::State as Cluster;
+use kernel::points::payout::{CutOff, Payout, PayoutError};
+use kernel::{Points, Rejection};
+use rest::store_failed;
+use store::{Caveat, Earner};
+use supernode::SuperPart;
+
+use super::bad_field;
+use crate::App;
+use crate::points::earnings::parse_zone;
+
+/// Parses the fields `until` and `tz` to ms since 1970.
+pub fn parse(until: Option<&str>, zone: Option<&str>) -> Result<Option<u64>, Problem> {
+    let Some(until) = until else {
+        return zone.map_or(Ok(None), |_| Err(bad_field("tz", "a time zone needs a cut-off in `until`")));
+    };
+    let time_ms = parse_zone(zone.unwrap_or("UTC")).and_then(|(_, zone)| parse_time("until", until, &zone, true));
+    time_ms.map(Some).map_err(|problem| Problem { code: Code::BadJson, ..problem })
+}
+
+/// Computes the cut-off, and the points that members have earned after it and keep.
+pub async fn compute(app: &App, until_ms: u64) -> Result<(CutOff, MembersAndPoints), Problem> {
+    let part = Arc::clone(&app.part);
+    app.capacity.history.run(app.capacity_timeout(), move || read(&part, until_ms)).await?
+}
+
+fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), Problem> {
+    // Opening a reader writes the queued results. The first one does most of that before the state is locked.
+    drop(part.store.earnings_reader().map_err(store_failed)?);
+    // No command is applied under this lock, so the balances and the history end with the same one.
+    let (history, payouts, balances) = part.group.read(|state| -> Result<_, Problem> {
+        check_time(state, until_ms)?;
+        let members = state.members.iter().filter(|(_, member)| member.hot.earned > Points::ZERO);
+        let balances: Vec<_> =
+            members.map(|(node, member)| (*node, member.profile.number, member.hot.earned)).collect();
+        Ok((part.store.earnings_reader().map_err(store_failed)?, state.payouts.len() as u32, balances))
+    })?;
+    let earners: Vec<_> = balances.iter().map(|&(node, number, _)| Earner { node, member: Some(number) }).collect();
+    let since = history.earnings(&earners, &[until_ms, u64::MAX]).map_err(store_failed)?.ok_or_else(|| {
+        refusal("history has too many single rounds or movements since then", "choose a later time, or no cut-off")
+    })?;
+    since.caveats.iter().flatten().try_for_each(check_caveat)?;
+    let (mut limits, mut later) = (Vec::with_capacity(balances.len()), MembersAndPoints::default());
+    for ((_, number, earned), periods) in balances.into_iter().zip(&since.income) {
+        let income: i64 = periods.iter().map(|income| Amounts::of(income).points).sum();
+        limits.push((number, Points(earned.0.saturating_sub(income))));
+        if income > 0 {
+            later.members += 1;
+            later.points = later.points.saturating_add(income.min(earned.0));
+        }
+    }
+    Ok((CutOff::new(until_ms, payouts, limits), later))
+}
+
+fn refusal(why: &str, hint: &str) -> Problem {
+    Problem::new(Code::BadCutOff, format!("until: {why}")).hint(hint)
+}
+
+fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
+    // Up to the cluster's time, history is complete. The kernel's own check sees a later time.
+    if until_ms > state.meta.stamp_ms {
+        return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
+    }
+    let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.until_ms.unwrap_or(payout.time_ms));
+    // A payout that was returned as a whole has paid nothing, so its period can be closed again.
+    let paid = state.payouts.values().filter(|payout| payout.returned_share() != payout.paid);
+    match paid.max_by_key(|payout| end_ms(payout)).filter(|last| end_ms(last) > until_ms) {
+        Some(last) => Err(refusal(
+            &format!("the payout {} has paid what was earned before {}", last.name, format_utc(end_ms(last))),
+            "choose a later time; if that payout was a mistake, return it first",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a cut-off if the income since then is not known exactly.
+fn check_caveat(caveat: &Caveat) -> Result<(), Problem> {
+    match caveat {
+        // A restore takes points from the balances and from history alike, and a rewind only changes their dates.
+        Caveat::Open | Caveat::Restored { .. } | Caveat::Rewound => Ok(()),
+        Caveat::DividedSum => Err(refusal(
+            "history has only the total of the rounds around this time",
+            "choose the end of a day in UTC, or a more recent time",
+        )),
+        Caveat::Deleted { until_ms } => Err(refusal(
+            &format!("history before {} is deleted", format_utc(*until_ms)),
+            "choose a later time, or no cut-off",
+        )),
+    }
+}

@@ -1,0 +1,174 @@
+//! The rows of a payout, in pages or as a CSV file.
+
+use std::ops::Range;
+
+use api::problem::{Code, Problem};
+use api::view::{PageLinks, PayoutRowView, PayoutRows, PayoutSum, PayoutView};
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use kernel::NodeId;
+use kernel::base::plain;
+use kernel::base::text::trim_copied;
+use kernel::points::payout::{Payout, PayoutRow};
+use rest::input::QueryParams;
+use rest::list_query;
+use rest::paging::MAX_PAGE_ITEMS;
+use store::Seek;
+
+use super::{find, read_all_rows, read_rows};
+use crate::App;
+use crate::csv_file::{self, Format};
+use crate::path::PathParam;
+use crate::response::ReadResponse;
+use crate::sorted::{SortValue, parse_sort};
+
+list_query! {
+    /// Parameters of the rows of a payout.
+    pub struct RowsQuery {
+        /// Only the rows with this text in the name or the address, or at the start of the key or the owner key.
+        /// Capitals make no difference.
+        pub search: Option<String>,
+        /// `name` sorts by name, with `home-2` before `home-10`, and `-name` in reverse. The default is the order of the
+        /// keys.
+        pub sort: Option<String>,
+        ..page,
+        /// `json`, or `csv` for one file with all rows, without pages. The default follows the `Accept` header.
+        #[param(inline)]
+        pub format: Option<Format>,
+    }
+}
+
+/// Lists what each member got in a payout. The rows are stored permanently, and only `returned` can change.
+///
+/// For cumulative amounts, add up the rows of all payouts up to this one's `number` by address, without returned ones.
+/// A file has the column `amount` if the payout has a price, and `returned` if it has returned rows.
+#[utoipa::path(get, path = "/v1/payouts/{name}/rows", operation_id = "payout_rows", tag = "read",
+    params(("name" = String, Path, description = "Name of the payout"), RowsQuery),
+    responses((status = 200, description = "With `format=csv`: all rows as a file",
+        content((PayoutRows = "application/json"), (String = "text/csv"))),
+        (status = 404, description = "unknown_payout")))]
+pub async fn rows(
+    State(app): State<App>,
+    PathParam(name): PathParam<String>,
+    headers: HeaderMap,
+    QueryParams(query): QueryParams<RowsQuery>,
+) -> Result<Response, Problem> {
+    let is_csv = Format::requested(query.format, &headers) == Format::Csv;
+    let limit = query.limit(MAX_PAGE_ITEMS)?;
+    let seek = query.seek::<u64>()?;
+    if is_csv && (query.limit.is_some() || seek.is_some()) {
+        return Err(csv_file::has_no_pages());
+    }
+    let is_descending = query.sort.as_deref().map(|text| parse_sort(text, &[("name", ())])).transpose()?.map(|by| by.1);
+    let is_selection = query.search.is_some() || is_descending.is_some();
+    if is_csv && is_selection {
+        return Err(Problem::new(Code::BadQuery, "a CSV file has all rows: `search` and `sort` are not allowed"));
+    }
+    let ReadResponse { freshness, applied, body: payout } = find(&app, name, query.level()).await?;
+    if is_csv {
+        let name = payout.name.clone();
+        let read = move |start| read_csv(app.clone(), payout.clone(), start);
+        let first = read(0).await?;
+        let mut response = csv_file::response(&["payout", &name, "rows"], csv_file::in_parts(first, read));
+        freshness.set_header(applied, &mut response);
+        return Ok(response);
+    }
+    let body = if is_selection {
+        let all = read_all_rows(&app, &payout).await?;
+        let answer = move || {
+            let found = select(all, query.search.as_deref().unwrap_or_default(), is_descending);
+            let (places, links) = page(seek, limit, found.len());
+            let rows = found.get(places).unwrap_or_default().iter();
+            let rows = rows.map(|(position, row)| PayoutRowView::of(&payout, *position, row)).collect();
+            PayoutRows { payout: PayoutView::of(&payout), rows, total: Some(PayoutSum::of(&payout, &found)), links }
+        };
+        app.capacity.lists.run(app.capacity_timeout(), answer).await?
+    } else {
+        let (positions, links) = page(seek, limit, payout.paid.members as usize);
+        let rows = view_rows(&app, &payout, positions).await?;
+        PayoutRows { payout: PayoutView::of(&payout), rows, total: None, links }
+    };
+    Ok(ReadResponse { freshness, applied, body }.into_response())
+}
+
+async fn view_rows(app: &App, payout: &Payout, positions: Range<usize>) -> Result<Vec<PayoutRowView>, Problem> {
+    let rows = read_rows(app, payout.number, positions.clone()).await?;
+    Ok(positions.zip(&rows).map(|(position, row)| PayoutRowView::of(payout, position, row)).collect())
+}
+
+/// The rows that a search finds, each with its position. They are sorted by name if a direction is given.
+fn select(rows: Vec<PayoutRow>, search: &str, is_descending: Option<bool>) -> Vec<(usize, PayoutRow)> {
+    let search = trim_copied(search).to_lowercase();
+    let has_key = |key: &NodeId| key.to_string().starts_with(&search);
+    let is_found = |row: &PayoutRow| {
+        [row.name.as_str(), row.address.as_str()].iter().any(|text| text.to_lowercase().contains(&search))
+            || has_key(&row.node)
+            || row.owner.as_ref().is_some_and(has_key)
+    };
+    let mut found: Vec<_> = rows.into_iter().enumerate().filter(|(_, row)| is_found(row)).collect();
+    if let Some(is_descending) = is_descending {
+        // Rows without a name come last in both directions.
+        found.sort_by_cached_key(|(_, row)| (row.name.is_empty() != is_descending, SortValue::of_name(&row.name)));
+        if is_descending {
+            found.reverse();
+        }
+    }
+    found
+}
+
+/// The positions of a page among `count` rows, and its links. Positions count from 0, and links from 1.
+fn page(seek: Option<Seek<u64>>, limit: usize, count: usize) -> (Range<usize>, PageLinks) {
+    let within = |position: u64| usize::try_from(position).unwrap_or(usize::MAX).min(count);
+    let positions = match seek.unwrap_or(Seek::After(0)) {
+        Seek::After(row) => within(row)..count.min(within(row) + limit),
+        Seek::Before(row) => {
+            let end = within(row.saturating_sub(1));
+            end.saturating_sub(limit)..end
+        }
+    };
+    let next = (positions.end < count).then(|| positions.end.to_string());
+    let previous = (positions.start > 0).then(|| (positions.start + 1).to_string());
+    (positions, PageLinks { next, previous })
+}
+
+/// The columns of a CSV file.
+const COLUMNS: [&str; 6] = ["node", "name", "address", "points", "amount", "returned"];
+
+/// Leaves out the cells of the columns that a payout does not need.
+fn needed<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item = T> + use<T> {
+    let is_needed = [true, true, true, true, payout.price.is_some(), payout.returned.is_some()];
+    cells.into_iter().zip(is_needed).filter_map(|(cell, is_needed)| is_needed.then_some(cell))
+}
+
+async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Part<usize>, Problem> {
+    let count = payout.paid.members as usize;
+    let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
+    let rows = view_rows(&app, &payout, start..end).await?;
+    let line = |PayoutRowView { node, name, address, points, amount, returned, .. }| {
+        let [name, address] = [name.unwrap_or_default(), address].map(|text| plain::for_spreadsheet(&text));
+        needed(&payout, [node, name, address, points.to_string(), amount.unwrap_or_default(), returned.to_string()])
+    };
+    let text = csv_file::lines((start == 0).then(|| needed(&payout, COLUMNS)), rows.into_iter().map(line))?;
+    Ok((text, (end < count).then_some(end)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_of_rows_lead_to_their_neighbours() {
+        let page = |seek| {
+            let (positions, PageLinks { next, previous }) = page(seek, 4, 10);
+            format!("{} {positions:?} {}", previous.as_deref().unwrap_or("-"), next.as_deref().unwrap_or("-"))
+        };
+        assert_eq!(page(None), "- 0..4 4");
+        assert_eq!(page(Some(Seek::After(4))), "5 4..8 8");
+        assert_eq!(page(Some(Seek::After(8))), "9 8..10 -");
+        assert_eq!(page(Some(Seek::Before(9))), "5 4..8 8");
+        assert_eq!(page(Some(Seek::Before(3))), "- 0..2 2");
+        assert_eq!(page(Some(Seek::After(u64::MAX))), "11 10..10 -");
+        assert_eq!(page(Some(Seek::Before(u64::MAX))), "7 6..10 -");
+    }
+}
