@@ -56,7 +56,7 @@ pub use decisions::{
     SettingsPreview, Warning,
 };
 pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
-pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, SumStatus};
+pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
 pub use history::{
     BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,

@@ -27,6 +27,7 @@ use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
+use rest::input::NOTE_HEADER;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -37,6 +38,7 @@ pub(crate) use token::{Secret, Token};
 use tokio::time::timeout;
 
 use crate::failure::Failure;
+use crate::text::note;
 
 /// The API's default address.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:8080";
@@ -294,6 +296,9 @@ impl ApiClient {
                     let bytes = timeout(RESPONSE_TIMEOUT, collect(response)).await.map_err(stalled)??;
                     let failure = parse_response(status.as_u16(), &bytes).err();
                     return Err(failure.unwrap_or_else(|| Failure::plain(format!("unexpected status {status}"))));
+                }
+                for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
+                    note(&format!("note: {}", printable(text)));
                 }
                 let (mut body, mut bytes) = (response.into_body(), 0);
                 while let Some(frame) = timeout(RESPONSE_TIMEOUT, body.frame()).await.map_err(stalled)? {

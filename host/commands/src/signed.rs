@@ -44,12 +44,17 @@ pub enum Signer {
 }
 
 impl Signer {
-    /// Reads a key file, or else the text of `path` as a public key.
+    /// Reads a file with a private or a public key, or else the text of `path` as a public key.
     pub(crate) fn load(path: &Path) -> Result<Self, Failure> {
-        match path.to_str().filter(|_| !path.exists()).and_then(|text| NodeId::parse(text).ok()) {
-            Some(key) => Ok(Self::Public(key)),
-            None => load_key(path).map(Self::from),
-        }
+        const PUBLIC_KEY_BYTES: u64 = 1_024;
+        load_key(path).map(Self::from).or_else(|failure| {
+            let text = if path.is_file() {
+                config::input::read_text(path, PUBLIC_KEY_BYTES).ok()
+            } else {
+                path.to_str().map(String::from)
+            };
+            text.and_then(|text| NodeId::parse(&text).ok()).map(Self::Public).ok_or(failure)
+        })
     }
 
     pub fn id(&self) -> NodeId {

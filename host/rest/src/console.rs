@@ -69,6 +69,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/node-actions.js",
     "parts/node-picker.js",
     "parts/objection.js",
+    "parts/payments.js",
     "parts/payout.js",
     "parts/policy-actions.js",
     "parts/policy-config.js",

@@ -19,6 +19,8 @@ use super::capacity::RequestPermit;
 
 /// Response header with the freshness of a read.
 pub const READ_HEADER: &str = "pingward-read";
+/// Response header with one note about a file.
+pub const NOTE_HEADER: &str = "pingward-note";
 /// Maximum bytes of a body: an envelope with the largest record, in base64.
 pub const BODY_BYTES: usize = 96 << 10;
 /// Maximum bytes of a compensation: 10,000 lines with key, points, round and reason. A list of members whose bans are

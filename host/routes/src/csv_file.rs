@@ -7,6 +7,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
 use futures_util::stream::{self, StreamExt as _};
+use rest::input::NOTE_HEADER;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -81,6 +82,21 @@ pub fn response(words: &[&str], body: Body) -> Response {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/csv; charset=utf-8; header=present"));
     if let Ok(value) = HeaderValue::from_str(&format!("attachment; filename=\"{}\"", file_name(words))) {
         headers.insert(header::CONTENT_DISPOSITION, value);
+    }
+    response
+}
+
+/// The cells of the column `notes`. The first line has all notes, so that a large file does not repeat them.
+pub fn note_cells(notes: &[String]) -> impl Iterator<Item = String> + use<> {
+    std::iter::once(notes.join(" ")).chain(std::iter::repeat(String::new()))
+}
+
+/// Sends the notes of a file as headers too, which commands print. A file without lines has no other place for them.
+pub fn with_notes(mut response: Response, notes: &[String]) -> Response {
+    // Proxies refuse large headers, and each restore adds a note.
+    const MAX_HEADERS: usize = 8;
+    for value in notes.iter().take(MAX_HEADERS).filter_map(|note| HeaderValue::from_str(note).ok()) {
+        response.headers_mut().append(NOTE_HEADER, value);
     }
     response
 }

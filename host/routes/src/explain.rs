@@ -323,6 +323,7 @@ fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &
         owner: member.owner_key().map(|key| key.to_string()),
         next_key: state.next_key(node).map(|key| key.to_string()),
         payout_address: member.payout_address().map(|address| address.as_str().into()),
+        paid_out: member.paid_out().0,
         former_keys: FormerKey::all_of(member),
         in_pool: None,
         endpoint: None,

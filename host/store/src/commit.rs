@@ -11,8 +11,8 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, pasts, payout, policy,
-    profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
+    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner, pasts,
+    payout, policy, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -105,6 +105,7 @@ impl Store {
         }
         if let Some(meta) = meta.filter(|meta| meta.level >= FeatureLevel::FIVE) {
             restore::write_if_among(&transaction, entries, meta)?;
+            past_owner::write_start_if_among(&transaction, entries, metas(writes))?;
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
         }
         profile::write_all(&transaction, packer, level, writes)?;
@@ -203,6 +204,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         | RowWrite::Move(_)
         | RowWrite::Line(_)
         | RowWrite::Change(_)
+        | RowWrite::PastOwner(_)
         | RowWrite::Ban(_)
         | RowWrite::PayoutRows(..) => None,
     }
@@ -233,6 +235,7 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         | RowWrite::Move(_)
         | RowWrite::Line(_)
         | RowWrite::Change(_)
+        | RowWrite::PastOwner(_)
         | RowWrite::Ban(_)
         | RowWrite::PayoutRows(..) => Ok(()),
     }
@@ -249,6 +252,7 @@ fn write_history_row(
     match write {
         RowWrite::Round(record) => bytes.span += round::write(transaction, packer, level, record)?,
         RowWrite::PayoutRows(number, rows) => payout::write_rows(transaction, packer, *number, rows)?,
+        RowWrite::PastOwner(row) => *bytes.statements.get_or_insert(0) += past_owner::write(transaction, row)?,
         RowWrite::Ban(row) => ban::write(transaction, row)?,
         RowWrite::Move(row) => {
             bytes.audit += moved::write(transaction, row)?;

@@ -3,6 +3,7 @@
 //!
 //! Invariant: a sum is that of all points whose time lies in the period, or the period has a [`Caveat`].
 
+mod owners;
 mod rewards;
 
 use std::collections::BTreeSet;
@@ -54,6 +55,8 @@ pub enum Caveat {
     /// An edge of the period lies within rounds of which only the sum is stored. That sum counts for the period that
     /// has its middle.
     DividedSum,
+    /// Likewise, but a node got another owner within such rounds.
+    DividedByOwner,
     /// The cluster's time was set back into this period, which gets the points that had later dates.
     Rewound,
     /// History is deleted up to this time, ms since 1970.
@@ -98,32 +101,45 @@ impl EarningsReader {
     /// The income of some nodes in the periods between ascending `edges_ms`. A period includes its first edge. `None` if
     /// that would take too long, because there are too many ledger lines, or rounds without subtotals.
     pub fn earnings(self, earners: &[Earner], edges_ms: &[u64]) -> Result<Option<Earnings>, StoreError> {
-        let (reader, periods) = (self.0, edges_ms.len().saturating_sub(1));
-        let (from_ms, to_ms) = (edges_ms.first().copied().unwrap_or(0), edges_ms.last().copied().unwrap_or(0));
-        let mut tally = Tally {
-            reader: &reader,
-            meta: meta::read(&reader)?.unwrap_or_default(),
-            edges_ms,
-            keys: line_keys_between(&reader, from_ms, to_ms)?,
-            cost: 0,
-            earnings: Earnings {
-                income: vec![vec![Income::default(); periods]; earners.len()],
-                caveats: vec![BTreeSet::new(); periods],
-            },
-        };
-        let mut members = BTreeSet::new();
-        for (at, earner) in earners.iter().enumerate() {
-            let numbers = past_member::numbers(&reader, &earner.node)?;
-            members.extend(numbers.into_iter().chain(earner.member).map(|number| (number, at)));
-            tally.add_lines(at, earner.node)?;
-        }
-        let oldest = since::oldest_summed(&reader)?;
-        if let Some(oldest) = oldest {
-            rewards::add(&mut tally, &members, oldest.round)?;
-        }
-        tally.add_caveats(oldest)?;
-        Ok((!tally.is_exhausted()).then_some(tally.earnings))
+        let mut cost = 0;
+        let earnings = tally(&self.0, earners, edges_ms, &mut cost)?;
+        Ok((cost <= MAX_COST).then_some(earnings))
     }
+}
+
+/// Reads the sums, and adds the work to `cost`. Above [`MAX_COST`], the sums are not complete.
+fn tally(
+    reader: &ReadTransaction,
+    earners: &[Earner],
+    edges_ms: &[u64],
+    cost: &mut usize,
+) -> Result<Earnings, StoreError> {
+    let periods = edges_ms.len().saturating_sub(1);
+    let (from_ms, to_ms) = (edges_ms.first().copied().unwrap_or(0), edges_ms.last().copied().unwrap_or(0));
+    let mut tally = Tally {
+        reader,
+        meta: meta::read(reader)?.unwrap_or_default(),
+        edges_ms,
+        keys: line_keys_between(reader, from_ms, to_ms)?,
+        cost: *cost,
+        earnings: Earnings {
+            income: vec![vec![Income::default(); periods]; earners.len()],
+            caveats: vec![BTreeSet::new(); periods],
+        },
+    };
+    let mut members = BTreeSet::new();
+    for (at, earner) in earners.iter().enumerate() {
+        let numbers = past_member::numbers(reader, &earner.node)?;
+        members.extend(numbers.into_iter().chain(earner.member).map(|number| (number, at)));
+        tally.add_lines(at, earner.node)?;
+    }
+    let oldest = since::oldest_summed(reader)?;
+    if let Some(oldest) = oldest {
+        rewards::add(&mut tally, &members, oldest.round)?;
+    }
+    tally.add_caveats(oldest)?;
+    *cost = tally.cost;
+    Ok(tally.earnings)
 }
 
 /// The sums while they are read.

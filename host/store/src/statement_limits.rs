@@ -1,5 +1,5 @@
 //! Limits the part of history that only statements of accounts need: ledger lines whose commands are deleted, the sums
-//! of deleted rounds, removed members, and replaced keys.
+//! of deleted rounds, removed members, past owners, and replaced keys.
 //!
 //! Invariant: a stored day has all its ledger lines. A day is therefore deleted before its lines.
 //!
@@ -10,7 +10,7 @@ use redb::{ReadableTable, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
 use crate::rows::day::{self, DAY_MS};
-use crate::rows::{line, past_member, replaced_key, subtotal};
+use crate::rows::{line, past_member, past_owner, replaced_key, subtotal};
 use crate::tables::{DAYS, ENTRIES};
 
 /// How long the movements of accounts are stored after their rounds are deleted.
@@ -55,6 +55,7 @@ impl StatementLimits {
             let complete_from = day.map_or(oldest_entry, |day| day.first.index);
             let line = line::oldest(transaction)?.filter(|line| line.index < complete_from);
             let keys = past_member::drop_oldest_below(transaction, complete_from)?
+                + past_owner::drop_oldest_below(transaction, complete_from)?
                 + replaced_key::drop_oldest_below(transaction, complete_from)?;
             let freed = match (keys, line, day) {
                 (freed @ 1.., ..) => freed,

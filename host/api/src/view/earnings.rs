@@ -107,14 +107,39 @@ pub struct EarningsPeriod {
 pub struct NodeEarnings {
     /// The node's current key. Earnings under the keys that it had before are included.
     pub node: String,
-    /// Display name; null if it has none, or if the node was removed.
+    /// Display name; null if it has none or is not known.
     pub name: Option<String>,
-    /// Points that are neither claimed nor paid out today; null if the node was removed.
+    /// Points that are neither claimed nor paid out today; null if the node was removed, or is `former`.
     pub earned: Option<i64>,
+    /// Whether the requested owner has lost the node, which was removed or has another owner.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub former: bool,
     /// The sum of all periods.
     pub total: Amounts,
     /// One item for each of the answer's `periods`, in their order.
     pub periods: Vec<Amounts>,
+}
+
+/// What one payout assigned to one address for the requested nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Payment {
+    /// The name of the payout.
+    pub payout: String,
+    /// When it was closed, ms since 1970.
+    pub time_ms: u64,
+    /// It has points that were earned until this time, ms since 1970.
+    pub until_ms: u64,
+    /// Number of nodes.
+    pub nodes: u64,
+    /// The sum of their points.
+    pub points: i64,
+    /// The money for these points, such as `12.5`; null if the payout has neither a rate nor a budget.
+    pub amount: Option<String>,
+    /// The payout address at that time; null if it is hidden.
+    pub address: Option<String>,
+    /// Whether the points were not paid, and went back to the nodes.
+    pub returned: bool,
 }
 
 /// What some nodes earned in consecutive periods.
@@ -132,6 +157,10 @@ pub struct Earnings {
     pub total: Amounts,
     /// The worst status of a period.
     pub status: SumStatus,
+    /// What was paid by the payouts that have points of these periods or were closed in them, oldest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub payouts: Vec<Payment>,
     /// Sentences for people: why periods are approximate or incomplete, and which nodes an owner's sums cover.
     pub notes: Vec<String>,
 }

@@ -170,6 +170,10 @@ pub struct Situation {
     pub next_key: Option<String>,
     /// The address to which payouts assign its points; null if its owner has set none.
     pub payout_address: Option<String>,
+    /// Total of its points that payouts took and did not return.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub paid_out: i64,
     /// Its last 16 earlier keys, oldest first.
     #[serde(default)]
     #[schema(required = true)]

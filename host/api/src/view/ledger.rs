@@ -20,10 +20,14 @@ pub struct RewardView {
     pub name: Option<String>,
     /// Address that the member reports in its pongs; null if the client may not see addresses.
     pub address: Option<String>,
-    /// Points earned and not claimed yet.
+    /// Points that are neither claimed nor paid out.
     pub earned: i64,
-    /// Total of points ever claimed.
+    /// Total of points ever claimed, without payouts.
     pub claimed: i64,
+    /// Total of points that payouts took and did not return.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub paid_out: i64,
     /// Total of penalties ever paid.
     pub penalties: i64,
 }
@@ -36,7 +40,8 @@ impl RewardView {
             name: non_empty(&member.profile.name),
             address: member.profile.address.clone().filter(|_| shows_addresses),
             earned: member.hot.earned.0,
-            claimed: member.hot.claimed.0,
+            claimed: member.claimed().0,
+            paid_out: member.paid_out().0,
             penalties: member.hot.penalties.0,
         }
     }
@@ -55,8 +60,10 @@ pub struct AccountView {
     pub wallet: Option<i64>,
     /// The treasury's balance, which is minus the sum of all other balances; null for every other key.
     pub balance: Option<i64>,
-    /// Total of points ever claimed; null if the key is not a member.
+    /// Total of points ever claimed, without payouts; null if the key is not a member.
     pub claimed: Option<i64>,
+    /// Total of points that payouts took and did not return; null if the key is not a member.
+    pub paid_out: Option<i64>,
     /// Total of penalties ever paid; null if the key is not a member.
     pub penalties: Option<i64>,
     /// The lowest valid sequence for the next claim; null if the key is not a member.
@@ -85,7 +92,8 @@ impl AccountView {
             earned: member.map(|member| member.hot.earned.0),
             wallet: Some(wallet.map_or(0, |wallet| wallet.balance.0)),
             balance: None,
-            claimed: member.map(|member| member.hot.claimed.0),
+            claimed: member.map(|member| member.claimed().0),
+            paid_out: member.map(|member| member.paid_out().0),
             penalties: member.map(|member| member.hot.penalties.0),
             next_sequence: member.map(next),
             next_transfer_sequence: wallet.map(next_transfer),
@@ -103,6 +111,7 @@ impl AccountView {
             wallet: None,
             balance: Some(state.meta.treasury.0),
             claimed: None,
+            paid_out: None,
             penalties: None,
             next_sequence: None,
             next_transfer_sequence: None,

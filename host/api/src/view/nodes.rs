@@ -324,8 +324,10 @@ pub struct NodeDetail {
     pub next_owner_sequence: Option<u64>,
     /// The same for a request about this node that its owner key signs; null if it has no owner.
     pub next_owner_key_sequence: Option<u64>,
-    /// Points earned and not claimed yet; null for a super.
+    /// Points that are neither claimed nor paid out; null for a super.
     pub earned: Option<i64>,
+    /// Total of points that payouts took and did not return; null for a super.
+    pub paid_out: Option<i64>,
     /// Balance of the node's own wallet.
     pub wallet: i64,
     /// A problem that needs attention, such as a ban that comes if the node stays away; null if there is none.
@@ -398,6 +400,7 @@ impl NodeDetail {
             next_owner_sequence: Some(member.next_owner_sequence()),
             next_owner_key_sequence: member.owner_key().map(|_| member.sequence(true).next()),
             earned: Some(hot.earned.0),
+            paid_out: Some(member.paid_out().0),
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning_causes: warning
                 .iter()
@@ -439,6 +442,7 @@ impl NodeDetail {
             next_owner_sequence: None,
             next_owner_key_sequence: None,
             earned: None,
+            paid_out: None,
             wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
             warning: None,
             warning_causes: Vec::new(),

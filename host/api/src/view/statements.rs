@@ -21,7 +21,7 @@ pub struct HoldingView {
     pub until_round: Option<u64>,
     /// Points that were not claimed yet.
     pub earned: i64,
-    /// Total points that the member had claimed.
+    /// Total points that were claimed or paid out.
     pub claimed: i64,
     /// Total penalties that the member had paid.
     pub penalties: i64,

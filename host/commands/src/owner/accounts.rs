@@ -75,7 +75,7 @@ impl Accounts {
                 let of = |name: &str| entries.get(name).cloned().unwrap_or_default();
                 let both = serde_json::json!({
                     "account": account, "entries": of("entries"), "total": of("total"),
-                    "next": of("next"), "previous": of("previous"), "since": of("since"),
+                    "next": of("next"), "previous": of("previous"), "ends_at": of("ends_at"), "since": of("since"),
                 });
                 print(&format!("{both:#}\n"))
             }
@@ -105,6 +105,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
             ("earned", field(&account.earned)),
             ("wallet", field(&account.wallet)),
             ("claimed", field(&account.claimed)),
+            ("paid out", field(&account.paid_out)),
             ("penalties", field(&account.penalties)),
             ("next sequence", field(&account.next_sequence)),
         ]);
@@ -152,7 +153,7 @@ mod tests {
 
     #[test]
     fn an_account_shows_its_ledger_entries() {
-        let account = json!({ "key": KEY, "name": "f", "earned": 9, "wallet": 1, "balance": null, "claimed": 1, "penalties": 0, "next_sequence": 5 });
+        let account = json!({ "key": KEY, "name": "f", "earned": 9, "wallet": 1, "balance": null, "claimed": 1, "paid_out": 4, "penalties": 0, "next_sequence": 5 });
         let entries = json!({ "entries": [{ "index": 1, "part": 0, "round": 2, "time_ms": 1_764_064_502_123_u64, "kind": "reward",
         "from": "treasury", "to": format!("earned:{KEY}"), "points": 10, "policy": null, "reason": null }] });
         check(
@@ -163,6 +164,7 @@ name           f
 earned         9
 wallet         1
 claimed        1
+paid out       4
 penalties      0
 next sequence  5
 

@@ -17,7 +17,7 @@ use crate::options::source::ReadOptions;
 use crate::signed::Signer;
 use crate::text::terminal_width;
 
-/// Show what nodes earned, by day or month
+/// Show what nodes earned, by day or month, and their payouts
 ///
 /// Rewards and compensations are positive, deductions and penalties negative. Claims, payouts and transfers only move
 /// points, so they do not count. Without --from, the command shows the last 31 days or 12 months.
@@ -30,7 +30,7 @@ pub struct Earnings {
     /// Names, keys, or at least 8 digits of keys; the default is the follower of --config
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
-    /// All nodes of this owner: its public key, or its key file
+    /// The nodes of this owner, while it owned them: its public key, or a file with its public or private key
     #[arg(long, value_name = "KEY", conflicts_with = "nodes")]
     owner: Option<PathBuf>,
     /// The length of the periods

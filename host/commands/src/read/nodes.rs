@@ -288,6 +288,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("earned", field(&detail.earned)),
         ("warning", field(&detail.warning)),
     ];
+    rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
     rows.extend(checks::node_rows(detail));
     let figures = known_figures(std::slice::from_ref(node), |_| true);

@@ -85,7 +85,7 @@ pub fn holding_text(holding: &HoldingView) -> String {
         ("standing", field(&holding.standing) + &until),
         ("strikes", field(&holding.strikes)),
         ("earned", field(&holding.earned)),
-        ("claimed", field(&holding.claimed)),
+        ("claimed or paid out", field(&holding.claimed)),
         ("penalties", field(&holding.penalties)),
         ("wallet", field(&holding.wallet)),
     ];

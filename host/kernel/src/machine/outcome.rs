@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckedRound;
 use crate::members::owner::OwnerChange;
+use crate::members::owner::past::PastOwner;
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
@@ -221,6 +222,8 @@ pub enum RowWrite {
     Change(ChangeLogEntry),
     /// A ban with its grounds, in addition to its [`RowWrite::Move`].
     Ban(Box<BanRecord>),
+    /// An owner key has lost a member.
+    PastOwner(Box<PastOwner>),
     /// All rows of the payout with this number. Unlike history, they are stored permanently.
     PayoutRows(u32, Arc<[PayoutRow]>),
 }

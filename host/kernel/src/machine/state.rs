@@ -381,6 +381,7 @@ impl State {
             | RowWrite::Move(_)
             | RowWrite::Line(_)
             | RowWrite::Change(_)
+            | RowWrite::PastOwner(_)
             | RowWrite::Ban(_)
             | RowWrite::PayoutRows(..) => {}
         }

@@ -23,6 +23,7 @@ use crate::{ClusterEvent, Digest, Effects, FeatureLevel, NodeId, Points, Rejecti
 pub mod key;
 pub mod maintenance;
 pub mod objection;
+pub mod past;
 
 use key::{KeyError, OwnerKey};
 use maintenance::Window;

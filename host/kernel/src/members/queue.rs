@@ -116,6 +116,7 @@ impl State {
         if self.has_level(FeatureLevel::FIVE) {
             self.move_to_wallet(node, fx);
         }
+        self.end_ownership(node, fx);
         let Some(member) = self.members.remove(&node) else { return };
         let number = member.profile.number;
         self.numbers.remove(&number);

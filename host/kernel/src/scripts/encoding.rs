@@ -252,6 +252,7 @@ fn the_encoding_of_a_settled_round_does_not_change() {
             | RowWrite::Move(_)
             | RowWrite::Line(_)
             | RowWrite::Change(_)
+            | RowWrite::PastOwner(_)
             | RowWrite::Ban(_) => {}
         }
     }

@@ -64,8 +64,12 @@ impl StoredRows {
                     );
                 }
                 RowWrite::PayoutRows(number, rows) => put(&mut self.payout_rows, number, Some(rows)),
-                RowWrite::Round(_) | RowWrite::Move(_) | RowWrite::Line(_) | RowWrite::Change(_) | RowWrite::Ban(_) => {
-                }
+                RowWrite::Round(_)
+                | RowWrite::Move(_)
+                | RowWrite::Line(_)
+                | RowWrite::Change(_)
+                | RowWrite::PastOwner(_)
+                | RowWrite::Ban(_) => {}
             }
         }
     }
@@ -142,6 +146,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                 let untyped = ChangeLogEntry { typed_subject: None, ..row.clone() };
                 assert!(row.typed_subject.is_some() && untyped.about() == row.typed_subject, "{row:?}");
             }
+            RowWrite::PastOwner(row) => check_roundtrip(&**row),
             RowWrite::Ban(row) => check_roundtrip(&**row),
             RowWrite::Validators(row) => check_roundtrip(&**row),
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),

@@ -205,6 +205,7 @@ impl World {
                 | RowWrite::PayoutRows(..)
                 | RowWrite::Move(_)
                 | RowWrite::Change(_)
+                | RowWrite::PastOwner(_)
                 | RowWrite::Ban(_) => {}
             }
         }

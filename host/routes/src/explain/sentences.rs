@@ -174,6 +174,8 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(payment(explanation, background));
     let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());
     text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
+    let paid_out = Some(explanation.now.paid_out).filter(|points| *points > 0);
+    text.extend(paid_out.map(|points| Sentence::from(format!("Payouts have paid {points} of its points so far."))));
     text
 }
 

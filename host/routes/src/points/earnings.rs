@@ -2,11 +2,14 @@
 
 mod calendar;
 pub(super) mod caveats;
+mod payments;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use api::problem::{Code, Problem};
-use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, current_key, non_empty};
+use api::text::format_utc;
+use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, current_key, non_empty};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -14,6 +17,8 @@ use axum::response::{IntoResponse as _, Response};
 use kernel::State as Cluster;
 use kernel::base::plain;
 use kernel::members::Member;
+use kernel::members::owner::past::PastOwner;
+use kernel::points::payout::Payout;
 use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;
@@ -24,6 +29,7 @@ use crate::App;
 use crate::csv_file::{self, Format};
 use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_nodes};
+use crate::sorted::SortValue;
 
 pub use calendar::Calendar;
 pub(super) use calendar::parse_zone;
@@ -33,6 +39,9 @@ const MAX_KEYS: usize = 1_000;
 /// Maximum number of nodes times periods. The JSON then has about 16 MB.
 const MAX_SUMS: usize = 200_000;
 
+/// Ascending times, ms since 1970.
+type Times = Vec<Range<u64>>;
+
 /// Parameters of earnings.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -41,7 +50,7 @@ pub struct EarningsQuery {
     /// Up to 1000 nodes, separated by commas: keys, their first digits, or names. A replaced key stands for the node's
     /// current one. Either this or `owner` is required.
     pub keys: Option<String>,
-    /// The members that this owner key owns today, 64 hex digits.
+    /// The nodes of this owner key, 64 hex digits. Each counts for the time in which the key owned it.
     pub owner: Option<String>,
     /// `day`, which is the default, or `month`.
     #[param(inline)]
@@ -61,7 +70,7 @@ pub struct EarningsQuery {
     pub read: Option<ReadLevel>,
 }
 
-/// Returns what nodes earned in each day or month, with sums per node, per period and in total.
+/// Returns what nodes earned in each day or month, with sums per node, per period and in total, and their payouts.
 ///
 /// Claims, payouts and transfers are not income. The sums of a period with the status `exact` never change: if a later
 /// answer has others, its status is `approximate` or `incomplete`, and `notes` says why.
@@ -81,7 +90,9 @@ pub async fn earnings(
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let nodes = selection.find(&app, freshness).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
-    let request = Request { nodes, owner, calendar, has_start: query.from.is_some() };
+    let Range { start, end } = calendar.times();
+    let payouts = app.read(freshness, move |state| payments::payouts_between(state, start, end)).await?.body;
+    let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts };
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
     let answer = move |store: &Store| Ok(request.answer(store)?.and_then(|earnings| render(&earnings, owner, format)));
@@ -122,24 +133,31 @@ impl<'a> Selection<'a> {
 
     /// The nodes, each once, ordered by name and key.
     async fn find(&self, app: &App, freshness: Freshness) -> Result<Vec<Node>, Problem> {
-        let found = match self {
+        let mut nodes = match self {
             Self::Keys(texts) => {
                 let keys = find_nodes(app, Origin::Query("keys"), texts).await?;
                 let read = move |state: &Cluster| {
                     let keys: BTreeSet<_> = keys.iter().map(|key| current_key(key, state)).collect();
                     keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()
                 };
-                app.read(freshness, read).await
+                app.read(freshness, read).await?.body
             }
             &Self::Owner(owner) => {
                 let add = move |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
                     nodes.extend((member.owner_key() == Some(owner)).then(|| Node::of(key, Some(member))));
                 };
-                app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await
+                let owned = app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body;
+                let join = move |past: Vec<PastOwner>, state: &Cluster| {
+                    let former = past.iter().map(|row| Node::former(row, state));
+                    let nodes: BTreeMap<_, _> = former.chain(owned).map(|node| (node.earner.node, node)).collect();
+                    nodes.into_values().collect::<Vec<_>>()
+                };
+                app.history(freshness, move |store| store.past_nodes(&owner), join).await?.body
             }
         };
-        let mut nodes = found?.body;
-        nodes.sort_by_cached_key(|node| (node.name.is_none(), node.name.clone(), node.earner.node));
+        nodes.sort_by_cached_key(|node| {
+            (node.name.is_none(), node.name.as_deref().and_then(SortValue::of_name), node.earner.node)
+        });
         Ok(nodes)
     }
 }
@@ -149,6 +167,8 @@ pub struct Node {
     earner: Earner,
     name: Option<String>,
     earned: Option<i64>,
+    /// When the requested owner lost it, ms since 1970.
+    lost_ms: Option<u64>,
 }
 
 impl Node {
@@ -158,6 +178,18 @@ impl Node {
             earner: Earner { node: *key, member: member.map(|member| member.profile.number) },
             name: member.and_then(|member| non_empty(&member.profile.name)),
             earned: member.map(|member| member.hot.earned.0),
+            lost_ms: None,
+        }
+    }
+
+    /// A node as its past owner knew it. Its balance belongs to somebody else.
+    fn former(row: &PastOwner, state: &Cluster) -> Self {
+        let key = current_key(&row.node, state);
+        Self {
+            name: non_empty(&row.name),
+            earned: None,
+            lost_ms: Some(row.now_ms),
+            ..Self::of(&key, state.members.get(&key))
         }
     }
 }
@@ -170,13 +202,15 @@ pub struct Request {
     pub calendar: Calendar,
     /// Whether the client chose the first period.
     pub has_start: bool,
+    /// The payouts that may have rows of the nodes.
+    pub payouts: Vec<Payout>,
 }
 
 impl Request {
     /// Reads the sums. The inner error is the client's.
     pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
-        let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
-        for Earner { node, member } in &earners {
+        for Earner { node, member } in self.nodes.iter().filter(|node| node.lost_ms.is_none()).map(|node| &node.earner)
+        {
             if member.is_none() && store.past_numbers(node)?.is_empty() {
                 let detail = format!("keys: {node} is not a follower, and history has none with this key");
                 let hint = "for the nodes of an owner key, use `owner` (on the command line: --owner)";
@@ -188,6 +222,8 @@ impl Request {
         {
             self.calendar.skip_until(first.now_ms);
         }
+        let (times, keys) = self.limit_to_owner(store)?;
+        let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
         let (nodes, periods) = (earners.len(), self.calendar.names.len());
         if nodes.saturating_mul(periods) > MAX_SUMS {
             let detail = format!("{nodes} nodes in {periods} periods are more than {MAX_SUMS} sums");
@@ -195,16 +231,43 @@ impl Request {
                 Err(Problem::new(Code::BadQuery, detail).hint("use a later `from`, fewer nodes, or `by=month`")),
             );
         }
-        Ok(store.earnings(&earners, &self.calendar.edges_ms)?.map(|sums| self.view(&sums)).ok_or_else(|| {
-            Problem::new(Code::BadQuery, "these periods have too many single rounds or movements for one answer")
-                .hint("use a shorter time between `from` and `to`, or fewer nodes")
-        }))
+        let sums = store.earnings_within(&earners, &times, &self.calendar.edges_ms)?;
+        let Some((sums, payouts)) = sums.zip(payments::read(store, &self.payouts, &keys, self.owner)?) else {
+            let detail = "these periods have too many single rounds or movements for one answer";
+            let hint = "use a shorter time between `from` and `to`, or fewer nodes";
+            return Ok(Err(Problem::new(Code::BadQuery, detail).hint(hint)));
+        };
+        let notes = match self.owner {
+            Some(_) => owner_notes(&times, &self.calendar.times(), store.owners_known_since()?),
+            None => Vec::new(),
+        };
+        Ok(Ok(self.view(&sums, payouts, notes)))
     }
 
-    fn view(self, sums: &store::Earnings) -> Earnings {
+    /// Drops the nodes that the owner lost before the periods. Returns the times in which each other node counts, and all
+    /// keys of the nodes that count from their start.
+    fn limit_to_owner(&mut self, store: &Store) -> Result<(Vec<Times>, BTreeSet<NodeId>), StoreError> {
+        let (period, mut all_times, mut keys) = (self.calendar.times(), Vec::new(), BTreeSet::new());
+        for node in std::mem::take(&mut self.nodes) {
+            let times = match self.owner {
+                Some(owner) => store.owned_times(owner, node.earner, node.lost_ms.is_none())?,
+                None => std::iter::once(0..u64::MAX).collect(),
+            };
+            if times.first().is_some_and(|time| time.start == 0) {
+                keys.extend(store.keys_of(node.earner.node)?);
+            }
+            if node.lost_ms.is_none_or(|lost_ms| lost_ms >= period.start) {
+                all_times.push(times);
+                self.nodes.push(node);
+            }
+        }
+        Ok((all_times, keys))
+    }
+
+    fn view(self, sums: &store::Earnings, payouts: Vec<Payment>, owner_notes: Vec<String>) -> Earnings {
         let Calendar { by, zone_name, names, edges_ms } = self.calendar;
         let mut notes = caveats::notes(names.iter().map(String::as_str).zip(&sums.caveats));
-        notes.extend(self.owner.map(|_| owner_note(self.nodes.len())));
+        notes.extend(owner_notes);
         let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
         let mut periods: Vec<_> = (names.into_iter().zip(spans).zip(&sums.caveats))
             .map(|((period, (&from_ms, &to_ms)), found)| EarningsPeriod {
@@ -216,28 +279,44 @@ impl Request {
             })
             .collect();
         let mut nodes = Vec::with_capacity(self.nodes.len());
-        for (Node { earner, name, earned }, income) in self.nodes.into_iter().zip(&sums.income) {
+        for (Node { earner, name, earned, lost_ms }, income) in self.nodes.into_iter().zip(&sums.income) {
             let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
             for (period, amounts) in periods.iter_mut().zip(&amounts) {
                 period.total = period.total.plus(*amounts);
             }
             let total = amounts.iter().copied().fold(Amounts::default(), Amounts::plus);
-            nodes.push(NodeEarnings { node: earner.node.to_string(), name, earned, total, periods: amounts });
+            nodes.push(NodeEarnings {
+                node: earner.node.to_string(),
+                name,
+                earned,
+                former: lost_ms.is_some(),
+                total,
+                periods: amounts,
+            });
         }
         let total = nodes.iter().map(|node| node.total).fold(Amounts::default(), Amounts::plus);
         let status = periods.iter().map(|period| period.status).max().unwrap_or_default();
-        Earnings { by, tz: zone_name, periods, nodes, total, status, notes }
+        Earnings { by, tz: zone_name, periods, nodes, total, status, payouts, notes }
     }
 }
 
-/// The cluster does not store who owned a node earlier, so an owner's past sums depend on the nodes of today.
-fn owner_note(nodes: usize) -> String {
-    let covered = match nodes {
-        0 => "This key owns no node today.".into(),
-        1 => "The sums cover the node that this key owns today.".into(),
-        _ => format!("The sums cover the {nodes} nodes that this key owns today."),
+/// Says where an owner's sums differ from those of the nodes. `times` has an item for each node.
+fn owner_notes(times: &[Times], period: &Range<u64>, known_since_ms: u64) -> Vec<String> {
+    let is_whole = |times: &&Times| times.iter().any(|time| time.start <= period.start && period.end <= time.end);
+    let shared = match times.len() - times.iter().filter(is_whole).count() {
+        0 if times.is_empty() => Some("This key owns no node.".into()),
+        0 => None,
+        1 => Some("1 node has changed its owner, and counts only while this key owned it.".into()),
+        count => Some(format!("{count} nodes have changed their owner, and count only while this key owned them.")),
     };
-    format!("{covered} For a node that was removed or has another owner, ask by its key.")
+    let unknown = (period.start < known_since_ms).then(|| {
+        let time = if known_since_ms == u64::MAX { "its next feature level".into() } else { format_utc(known_since_ms) };
+        format!(
+            "The cluster has no record of owners before {time}. A node that changed its owner earlier counts wholly for \
+             the new one, and a removed one is missing: ask by the node's key."
+        )
+    });
+    shared.into_iter().chain(unknown).collect()
 }
 
 enum Answer {
@@ -246,14 +325,14 @@ enum Answer {
 }
 
 /// The columns of a CSV file. It has no lines with sums, so that each column can be added up.
-const COLUMNS: [&str; 9] =
-    ["period", "node", "name", "rewards", "deductions", "penalties", "compensations", "points", "status"];
+const COLUMNS: [&str; 10] =
+    ["period", "node", "name", "rewards", "deductions", "penalties", "compensations", "points", "status", "notes"];
 
 fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<Answer, Problem> {
     if format == Format::Json {
         return Ok(Answer::Json(Rendered::json(earnings)));
     }
-    let line = |period: &EarningsPeriod, node: &NodeEarnings, amounts: &Amounts| {
+    let line = |period: &EarningsPeriod, node: &NodeEarnings, amounts: &Amounts, notes: String| {
         [
             period.period.clone(),
             node.node.clone(),
@@ -264,11 +343,15 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
             amounts.compensations.to_string(),
             amounts.points.to_string(),
             period.status.name().into(),
+            notes,
         ]
     };
     let rows = earnings.periods.iter().enumerate().flat_map(|(at, period)| {
-        earnings.nodes.iter().filter_map(move |node| Some(line(period, node, node.periods.get(at)?)))
+        earnings.nodes.iter().filter_map(move |node| Some((period, node, node.periods.get(at)?)))
     });
+    let rows = rows
+        .zip(csv_file::note_cells(&earnings.notes))
+        .map(|((period, node, sum), notes)| line(period, node, sum, notes));
     let body = Body::from(csv_file::lines(Some(COLUMNS), rows)?);
     let subject = match (owner, earnings.nodes.as_slice()) {
         (Some(owner), _) => format!("owner-{}", csv_file::word_for(&owner.to_string(), None)),
@@ -280,5 +363,5 @@ fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<
         [first, .., last] => words.extend([first.period.as_str(), "to", last.period.as_str()]),
         periods => words.extend(periods.iter().map(|only| only.period.as_str())),
     }
-    Ok(Answer::Csv(csv_file::response(&words, body)))
+    Ok(Answer::Csv(csv_file::with_notes(csv_file::response(&words, body), &earnings.notes)))
 }

@@ -211,8 +211,8 @@ fn divided_sum(parameter: &str, edge_ms: u64, (first, last): (RoundId, RoundId))
 }
 
 /// The columns of a CSV file. Programs may rely on their positions, so new ones go to the end.
-const COLUMNS: [&str; 11] =
-    ["time_utc", "round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount"];
+const COLUMNS: [&str; 12] =
+    ["time_utc", "round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount", "notes"];
 
 /// Sends all lines of a period, in a file whose name has the account and the period.
 async fn csv_response(app: App, account: Account, period: Period, query: &EntriesQuery) -> Result<Response, Problem> {
@@ -232,32 +232,35 @@ async fn csv_response(app: App, account: Account, period: Period, query: &Entrie
         (None, None) => {}
     }
     let start = (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 });
-    let first = read_csv(app.clone(), account, period, start, true).await?;
-    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), false));
-    Ok(csv_file::response(&words, body))
+    let total = app.history(Freshness::LOCAL, move |store| account.total(store, period), |total, _| total).await?.body;
+    let notes = total.map(|total| total.notes).unwrap_or_default();
+    let first = read_csv(app.clone(), account, period, start, Some(notes.clone())).await?;
+    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), None));
+    Ok(csv_file::with_notes(csv_file::response(&words, body), &notes))
 }
 
-/// Reads a page of a CSV file, and the position after which the next one begins.
+/// Reads a page of a CSV file, and the position after which the next one begins. Only the first page has `notes`.
 async fn read_csv(
     app: App,
     account: Account,
     period: Period,
     after: Option<LineKey>,
-    with_header: bool,
+    notes: Option<Vec<String>>,
 ) -> Result<csv_file::Part<LineKey>, Problem> {
     let page = app.history(
         Freshness::LOCAL,
         move |store| account.read_checked(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
         move |page, state| {
             let page = page?;
-            let rows = page.items.iter().map(|item| csv_line(EntryView::of(item, account.key(), state)));
-            Ok::<_, Problem>((csv_file::lines(with_header.then_some(COLUMNS), rows)?, page.next))
+            let items = page.items.iter().zip(csv_file::note_cells(notes.as_deref().unwrap_or_default()));
+            let rows = items.map(|(item, notes)| csv_line(EntryView::of(item, account.key(), state), notes));
+            Ok::<_, Problem>((csv_file::lines(notes.is_some().then_some(COLUMNS), rows)?, page.next))
         },
     );
     page.await?.body
 }
 
-fn csv_line(entry: EntryView) -> [String; COLUMNS.len()] {
+fn csv_line(entry: EntryView, notes: String) -> [String; COLUMNS.len()] {
     let optional = |text: Option<String>| text.map(|text| plain::for_spreadsheet(&text)).unwrap_or_default();
     [
         // Spreadsheet programs read a time without a zone as a time.
@@ -272,5 +275,6 @@ fn csv_line(entry: EntryView) -> [String; COLUMNS.len()] {
         entry.index.to_string(),
         entry.part.to_string(),
         entry.amount.to_string(),
+        notes,
     ]
 }

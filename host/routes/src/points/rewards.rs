@@ -45,7 +45,7 @@ const FIELDS: [(&str, SortField); 2] = [
     ("earned", |member| u64::try_from(member.hot.earned.0).ok().map(SortValue::Number)),
 ];
 
-/// Lists the points that members earned, claimed and lost.
+/// Lists the points that members earned, claimed, were paid and lost.
 #[utoipa::path(get, path = "/v1/rewards", tag = "read", params(RewardsQuery), responses((status = 200, body = Rewards)))]
 pub async fn rewards(
     State(app): State<App>,

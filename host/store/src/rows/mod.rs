@@ -35,6 +35,7 @@ pub(crate) mod log_entry;
 pub(crate) mod moved;
 pub(crate) mod pack;
 pub(crate) mod past_member;
+pub(crate) mod past_owner;
 pub(crate) mod past_policy;
 pub(crate) mod pieces;
 pub(crate) mod progress;

@@ -2,7 +2,7 @@
 //! otherwise.
 //!
 //! One table has three rows per member. The first byte of a row's key says by what it is sorted. The rows of
-//! [replaced keys](super::replaced_key) follow them.
+//! [replaced keys](super::replaced_key) and of [past owners](super::past_owner) follow them.
 
 use kernel::{LogIndex, MemberNumber, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};

@@ -167,6 +167,11 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     close(tab);
     tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
     tab.click("dialog button", "Cancel");
+    for screen in ["my-nodes", "nodes/f-3"] {
+        tab.open(&site.api, screen);
+        tab.see("tr:has([href='#/payouts/2027.01'])", address);
+    }
+    tab.see(".stat", "Wallet00 claimed");
     tab.open(&site.api, "changes?topic=points");
     tab.click("td a", "payout");
     tab.see("h1", "Payout 2027.01");

@@ -43,6 +43,7 @@ impl Payout {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward payout list")]
+#[command(arg = hint_for_owners())]
 pub struct List {
     #[command(flatten)]
     source: ReadOptions,
@@ -54,6 +55,7 @@ pub struct List {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward payout show 2027-01")]
+#[command(arg = hint_for_owners())]
 pub struct Show {
     /// The payout's name
     #[arg(value_parser = payout_name)]
@@ -62,6 +64,13 @@ pub struct Show {
     source: ReadOptions,
     #[command(flatten)]
     page: PageOptions,
+}
+
+/// Answers `--owner` and `--node` with the command that has them.
+fn hint_for_owners() -> clap::Arg {
+    const HINT: &str =
+        "for the payouts of an owner or a node, run `pingward earnings --by month` with `--owner KEY` or NODE";
+    clap::Arg::new("owner").long("owner").alias("node").hide(true).value_parser(|_: &str| Err::<String, _>(HINT))
 }
 
 fn payout_name(text: &str) -> Result<String, String> {

@@ -6,7 +6,7 @@ use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, short};
 
-/// Show what each node has earned, claimed and lost
+/// Show what each node has earned, claimed, been paid and lost
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward rewards --sort=-earned
@@ -33,12 +33,18 @@ fn rewards_text(answer: &view::Rewards) -> String {
     // Only operators see addresses, unless the supers publish them.
     let has_addresses = answer.rewards.iter().any(|row| row.address.is_some());
     let mut headings = vec!["name", "key", "earned", "claimed", "penalties"];
-    headings.extend(has_addresses.then_some("address"));
+    let has_payouts = answer.rewards.iter().any(|row| row.paid_out > 0);
+    headings.extend(has_payouts.then_some("paid out").into_iter().chain(has_addresses.then_some("address")));
     let mut columns = Columns::new(&headings);
     for row in &answer.rewards {
         let cells =
             [field(&row.name), short(&row.node), field(&row.earned), field(&row.claimed), field(&row.penalties)];
-        columns.row(cells.into_iter().chain(has_addresses.then(|| field(&row.address))));
+        columns.row(
+            cells
+                .into_iter()
+                .chain(has_payouts.then(|| field(&row.paid_out)))
+                .chain(has_addresses.then(|| field(&row.address))),
+        );
     }
     format!("{}total issued: {}\n", columns.text("no node has earned points"), field(&answer.total_issued))
 }
@@ -53,13 +59,13 @@ mod tests {
 
     #[test]
     fn rewards_end_with_the_total() {
-        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 5, "penalties": 1 }], "total_issued": 36 });
+        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 5, "penalties": 1, "paid_out": 9 }], "total_issued": 45 });
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "
-name  key       earned  claimed  penalties
-a     8a88e3dd  30      5        1
-total issued: 36
+name  key       earned  claimed  penalties  paid out
+a     8a88e3dd  30      5        1          9
+total issued: 45
 ",
         );
     }

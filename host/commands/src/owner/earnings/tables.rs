@@ -1,9 +1,9 @@
 //! Earnings as text: one node has a row for each period, and several nodes have a row each.
 
-use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, SumStatus};
+use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, SumStatus};
 
 use crate::text::wrap::text_width;
-use crate::text::{Columns, field, pluralize, sentence, short};
+use crate::text::{Columns, field, pluralize, sentence, short, time};
 
 /// Spaces between two columns.
 const GAP: usize = 2;
@@ -29,11 +29,25 @@ pub(super) fn text(answer: &Earnings, width: Option<usize>) -> String {
         }
     };
     let unpaid = answer.nodes.iter().filter_map(|node| node.earned).reduce(i64::saturating_add);
-    remarks
-        .extend(unpaid.map(|points| format!("not yet claimed or paid out: {}", pluralize(&points, "point", "points"))));
+    remarks.extend(unpaid.map(|points| {
+        format!("balance today, not yet claimed or paid out: {}", pluralize(&points, "point", "points"))
+    }));
     remarks.extend(answer.notes.iter().cloned());
     let headline = sentence(&format!("points of {subject}, {}, time zone {}", span(&answer.periods), answer.tz), 0);
-    format!("{headline}{table}\n{}", remarks.iter().map(|remark| sentence(remark, 2)).collect::<String>())
+    let remarks: String = remarks.iter().map(|remark| sentence(remark, 2)).collect();
+    format!("{headline}{table}\n{}{remarks}", payouts_table(&answer.payouts))
+}
+
+fn payouts_table(payouts: &[Payment]) -> String {
+    if payouts.is_empty() {
+        return String::new();
+    }
+    let mut columns = Columns::new(&["payout", "earned until", "points", "amount", "address"]);
+    for Payment { payout, until_ms, points, amount, address, returned, .. } in payouts {
+        let amount = if *returned { "returned".into() } else { field(amount) };
+        columns.row([field(payout), time(*until_ms), field(points), amount, field(address)]);
+    }
+    format!("{}\n", columns.text(""))
 }
 
 /// The kinds of points that occur. Rewards alone need no breakdown.
@@ -163,6 +177,7 @@ mod tests {
             node: KEY.into(),
             name: Some(format!("home-{number}")),
             earned: Some(7),
+            former: false,
             total: times(days),
             periods: vec![daily; days],
         };
@@ -173,6 +188,7 @@ mod tests {
             nodes: (1..=nodes).map(node).collect(),
             total: times(nodes * days),
             status: SumStatus::Open,
+            payouts: Vec::new(),
             notes: Vec::new(),
         }
     }
@@ -182,8 +198,19 @@ mod tests {
 
     #[test]
     fn one_node_has_signed_amounts_and_a_sum() {
+        let payment = |name: &str, returned| Payment {
+            payout: name.into(),
+            time_ms: 0,
+            until_ms: 1_798_848_000_000,
+            nodes: 1,
+            points: 86_000,
+            amount: Some("8.6".into()),
+            address: Some("DE02".into()),
+            returned,
+        };
+        let payouts = vec![payment("first", true), payment("again", false)];
         check(
-            &text(&earnings(1, 2, WITH_PENALTY), None),
+            &text(&Earnings { payouts, ..earnings(1, 2, WITH_PENALTY) }, None),
             "
 points of home-1, 2027-01-01 to 2027-01-02, time zone Europe/Berlin
 day         rewards  penalties  points  status
@@ -191,7 +218,11 @@ day         rewards  penalties  points  status
 2027-01-02  86400    -400       86000   open
 total       172800   -800       172000  open
 
-not yet claimed or paid out: 7 points
+payout  earned until          points  amount    address
+first   2027-01-02 00:00:00Z  86000   returned  DE02
+again   2027-01-02 00:00:00Z  86000   8.6       DE02
+
+balance today, not yet claimed or paid out: 7 points
 ",
         );
     }
@@ -213,7 +244,7 @@ total            20           20          40
 
 2027-01-02 has not ended
 * this sum is incomplete
-not yet claimed or paid out: 14 points
+balance today, not yet claimed or paid out: 14 points
 2027-01-01: history was deleted
 ",
         );

@@ -148,6 +148,7 @@ impl State {
     }
 
     pub(super) fn set_owner(&mut self, node: NodeId, key: NodeId, fx: &mut Effects) {
+        self.end_ownership(node, fx);
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.owner_key().is_none() {
             // The node's key can no longer claim, so its sequence is free again, however high a thief has raised it.

@@ -1,12 +1,12 @@
 //! Earnings by day and month. A follower that is up gets 10 points in a round.
 
-use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload};
+use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload, PayoutAddressPayload};
 use api::text::format_utc;
-use kernel::{Command, FeatureLevel, RaiseLevel};
+use kernel::{Command, FeatureLevel, Leave, Operation, RaiseLevel};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
-use super::rig::{Rig, RigOptions, id};
+use super::rig::{Rig, RigOptions, id, key};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -60,7 +60,9 @@ async fn local_days_of_an_earlier_release_are_approximate() {
     assert_eq!(answer["status"], "approximate");
     assert!(answer["notes"][0].as_str().unwrap().starts_with(&format!("The sums of {first} and {second} are approx")));
     let file = rig.get(&format!("{}&format=csv", path("Asia/Kolkata"))).await;
-    assert!(file.text.lines().nth(1).unwrap().ends_with(",240,approximate"), "{}", file.text);
+    let note = answer["notes"][0].as_str().unwrap();
+    assert!(file.text.contains(&format!(",240,approximate,{note}\n")), "{}", file.text);
+    assert_eq!(file.headers["pingward-note"], note);
 }
 
 #[tokio::test]
@@ -97,7 +99,70 @@ async fn penalties_and_compensations_count_and_claims_do_not_also_under_a_new_ke
     assert_eq!(answer["nodes"][0]["earned"], 42 - penalties);
     let owned = rig.read(&format!("/v1/earnings?owner={}", id(50))).await;
     assert_eq!(owned["total"], total(80));
-    assert!(owned["notes"][0].as_str().unwrap().contains("the 2 nodes that this key owns today"));
+    assert_eq!(owned["notes"], json!([]));
+}
+
+/// The owner 50 gets followers 1 and 2, at the given level.
+async fn two_owned_nodes(level: FeatureLevel) -> Rig {
+    let mut rig = Rig::new().await.with_followers(2).await;
+    rig.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: rig.group.now_ms() })).await;
+    rig.settle(&[]).await;
+    for node in [1, 2] {
+        rig.send::<OwnerPayload>(&[node, 50], json!({ "sequence": 1, "node": id(node), "owner": id(50) })).await.ok();
+    }
+    rig
+}
+
+#[tokio::test]
+async fn sums_and_payouts_stay_with_their_owner_after_a_new_owner_and_a_new_key() {
+    let mut rig = two_owned_nodes(FeatureLevel::NEWEST).await;
+    for node in [1, 2] {
+        rig.send::<PayoutAddressPayload>(&[50], json!({ "sequence": 2, "node": id(node), "address": "DE02" }))
+            .await
+            .ok();
+    }
+    rig.operate("POST", "/v1/payouts", &json!({ "name": "Jan", "rate": "0.25", "decimals": 2 })).await.ok();
+    rig.send::<OwnerPayload>(&[50, 51], json!({ "sequence": 3, "node": id(1), "owner": id(51) })).await.ok();
+    rig.send::<KeyReplacementPayload>(&[51, 9], json!({ "sequence": 4, "node": id(1), "new_key": id(9) })).await.ok();
+    rig.settle_at(&[], rig.group.now_ms() + 60_000).await;
+    let read = async |query: String| {
+        let answer = rig.read(&format!("/v1/earnings?{query}&from=2020-01&to=2099-01&by=month")).await;
+        let rows =
+            |list: &str, row: fn(&Value) -> Value| answer[list].as_array().unwrap().iter().map(row).collect::<Value>();
+        json!([
+            rows("nodes", |node| json!([node["total"]["points"], node["earned"], node["former"]])),
+            rows("payouts", |paid| json!([paid["points"], paid["amount"], paid["address"], paid["returned"]])),
+        ])
+    };
+    let (seller, buyer) = (format!("owner={}", id(50)), format!("owner={}", id(51)));
+    assert_eq!(read(seller.clone()).await, json!([[[10, null, true], [20, 10, false]], [[20, "5", "DE02", false]]]));
+    assert_eq!(read(buyer).await, json!([[[10, 10, false]], []]));
+    assert_eq!(read(format!("keys={}", id(9))).await, json!([[[20, 10, false]], [[10, "2.5", "DE02", false]]]));
+    let account = format!("/v1/accounts/{}", id(2));
+    assert_eq!(json!([rig.read(&account).await["claimed"], rig.read(&account).await["paid_out"]]), json!([0, 10]));
+
+    rig.operate("POST", "/v1/payouts/Jan/returns", &json!({ "reason": "closed account" })).await.ok();
+    assert_eq!(read(seller).await, json!([[[10, null, true], [20, 20, false]], [[20, "5", "DE02", true]]]));
+    assert_eq!(rig.read(&account).await["paid_out"], 0);
+}
+
+#[tokio::test]
+async fn a_removed_node_stays_with_its_owner_and_earlier_data_has_a_note() {
+    let mut rig = two_owned_nodes(FeatureLevel::FIVE).await;
+    let path = format!("/v1/earnings?owner={}&from=2020-01&to=2099-01&by=month", id(50));
+    assert!(rig.read(&path).await["notes"][0].as_str().unwrap().contains("no record of owners before its next"));
+    rig.raise_level().await;
+    rig.propose(Command::Leave(Leave { node: key(1).id(), now_ms: rig.group.now_ms() })).await;
+    // The member stays until its signed request has expired.
+    for hour in 1..=6 {
+        rig.settle_at(&[], rig.group.now_ms() + hour * HOUR_MS).await;
+    }
+    let before = rig.read(&path).await;
+    rig.decide(Operation::RemoveMember(key(1).id())).await;
+    let after = rig.read(&path).await;
+    assert_eq!(json!([after["nodes"][0]["name"], after["nodes"][0]["former"]]), json!(["follower-1", true]));
+    assert_eq!([&after["total"], &after["notes"]], [&before["total"], &before["notes"]]);
+    assert!(after["notes"][0].as_str().unwrap().contains("no record of owners before 2"), "{after}");
 }
 
 #[tokio::test]
@@ -106,8 +171,8 @@ async fn earnings_are_exported_as_csv() {
     let file = rig.get(&format!("/v1/earnings?keys=follower-2,follower-1&from={first}&to={second}&format=csv")).await;
     let name = format!("attachment; filename=\"earnings-2-nodes-{first}-to-{second}.csv\"");
     assert_eq!(file.headers["content-disposition"], name);
-    let line = |day: &str, node: u8| format!("{day},{},follower-{node},240,0,0,0,240,exact\n", id(node));
-    let header = "period,node,name,rewards,deductions,penalties,compensations,points,status\n".into();
+    let line = |day: &str, node: u8| format!("{day},{},follower-{node},240,0,0,0,240,exact,\n", id(node));
+    let header = "period,node,name,rewards,deductions,penalties,compensations,points,status,notes\n".into();
     assert_eq!(file.text, [header, line(&first, 1), line(&first, 2), line(&second, 1), line(&second, 2)].concat());
     let one = rig.get(&format!("/v1/earnings?keys=follower-2&from={first}&to={first}&format=csv")).await;
     assert_eq!(one.headers["content-disposition"], format!("attachment; filename=\"earnings-follower-2-{first}.csv\""));

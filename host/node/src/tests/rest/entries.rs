@@ -27,14 +27,14 @@ async fn an_account_is_exported_as_csv() {
         );
     }
     let mut lines = answer.text.lines();
-    assert_eq!(lines.next(), Some("time_utc,round,kind,points,from,to,reason,policy,index,part,amount"));
+    assert_eq!(lines.next(), Some("time_utc,round,kind,points,from,to,reason,policy,index,part,amount,notes"));
     for (entry, line) in entries.iter().zip(lines.by_ref()) {
         let (time, rest) = line.split_once(',').unwrap();
         assert_eq!(time.len(), "2026-01-31 12:00:00".len(), "{time}");
         let text = |name: &str| entry[name].as_str().map_or_else(|| entry[name].to_string(), Into::into);
         let expected =
             ["round", "kind", "points", "from", "to", "reason", "policy", "index", "part", "amount"].map(text);
-        assert_eq!(rest, expected.join(","));
+        assert_eq!(rest, expected.join(",") + ",");
     }
     assert_eq!(lines.next(), None);
 

@@ -145,7 +145,7 @@ export default function Follower({ status }) {
       <${Stat} label="Standing" value=${badge(status.standing)} note=${status.round > 0 && `after round ${status.round}`} />
       <${Stat} label="Seen up" value=${percent(all.length ? (100 * up) / all.length : null)}
         note="${up} of ${count(all.length, "round")}" />
-      <${Stat} label="Earned, not claimed" value=${number(status.earned)} note="points" />
+      <${Stat} label="Balance today" value=${number(status.earned)} note="points" />
       <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
     </div>
     <${Card} title="Latest rounds">

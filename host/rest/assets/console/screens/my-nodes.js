@@ -24,6 +24,7 @@ import {
 import { BarChart } from "../parts/chart.js";
 import { Download } from "../parts/download.js";
 import { NodePicker } from "../parts/node-picker.js";
+import { Payments } from "../parts/payments.js";
 import { Table } from "../parts/table.js";
 
 const POINTS = [{ label: "Points", color: "info", value: (period) => period.total.points }];
@@ -53,11 +54,11 @@ function NodeTable({ earnings, states, onRemove }) {
     html`<button class="link" aria-label="Remove ${nodeName(row)}" onClick=${() => onRemove(row.node)}>Remove</button>`;
   const columns = {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
-    Standing: (row) => badge(row.earned === null ? "removed" : state(row) && standingOf(state(row))),
+    Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
     Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
     "Uptime, 30 days": (row) => percent(state(row)?.uptime_month_percent),
     ...amounts,
-    Unclaimed: (row) => number(row.earned),
+    "Balance today": (row) => number(row.earned),
     "Payout address": (row) =>
       state(row)
         ? state(row).payout_address
@@ -69,11 +70,11 @@ function NodeTable({ earnings, states, onRemove }) {
   const total = {
     Node: "Total",
     ...totalsOf(amounts, earnings),
-    Unclaimed: number(sum(earnings.nodes.map((row) => row.earned))),
+    "Balance today": number(sum(earnings.nodes.map((row) => row.earned))),
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
     essential=${["Node", "Standing", "Points", "List"]}
-    numbers=${["Uptime, 30 days", ...Object.keys(amounts), "Unclaimed"]} none="This owner has no nodes." />`;
+    numbers=${["Uptime, 30 days", ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
 }
 
 function PeriodTable({ earnings }) {
@@ -91,7 +92,7 @@ function PeriodTable({ earnings }) {
 }
 
 function Report({ earnings, selection, period, path, onRemove }) {
-  const { nodes, periods, total, notes, status } = earnings;
+  const { nodes, periods, total, payouts, notes, status } = earnings;
   const filter = selection.owner ? encodeSelection(selection) : `keys=${nodes.map(({ node }) => node)}`;
   const listed = useResource(
     nodes.length > 0 && (selection.owner || nodes.length <= MAX_KEYS) ? `v1/nodes?limit=1000&${filter}` : null,
@@ -106,10 +107,11 @@ function Report({ earnings, selection, period, path, onRemove }) {
     ${isDoubtful && html`<${Notice} tone="warn" title="Some sums are ${status}" hint=${notes.join(" ")} />`}
     <div class="stats">
       <${Stat} label="Points earned" value=${number(total.points)} note=${html`<span class="nowrap">${span[0]}</span> ${span[1] && html`<span class="nowrap">to ${span[1]}</span>`}`} />
-      <${Stat} label="Unclaimed" value=${number(sum(nodes.map((row) => row.earned)))} note="neither claimed nor paid out" />
-      <${Stat} label="Nodes up" value="${number(up)} of ${number(nodes.length)}"
+      <${Stat} label="Balance today" value=${number(sum(nodes.map((row) => row.earned)))} note="of all periods; not yet claimed or paid out" />
+      <${Stat} label="Nodes up" value="${number(up)} of ${number(nodes.filter((row) => !row.former).length)}"
         note=${troubled > 0 && `${count(troubled, "node")} not in good standing`} />
     </div>
+    ${payouts.length > 0 && html`<${Card} title="Paid out"><${Payments} payouts=${payouts} /><//>`}
     <${Card} title="Nodes" actions=${csv}>
       <${NodeTable} earnings=${earnings} states=${states} onRemove=${onRemove} />
       ${!isDoubtful && notes.map((note) => html`<p class="muted">${withCode(note)}</p>`)}

@@ -29,6 +29,7 @@ import { Advice, Explanation, explain, explainButton, useExplanation } from "../
 import { incidentNotice, maintenanceNotice } from "../parts/incident.js";
 import { approveEndpoint, ban, expel, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
 import { objectionList } from "../parts/objection.js";
+import { Payments } from "../parts/payments.js";
 import { Strip } from "../parts/strip.js";
 import { History, Table } from "../parts/table.js";
 
@@ -119,6 +120,13 @@ function Service({ node }) {
   <//>`;
 }
 
+function Payouts({ node }) {
+  // A payout or a return changes this figure, and so reloads the list.
+  const load = () => get(`v1/earnings?keys=${node.node}&by=month`);
+  const payouts = useResource(`${node.node}/${node.paid_out}`, { load, gapMs: 60_000 }).data?.payouts;
+  return payouts?.length > 0 && html`<${Card} title="Payouts of the last 12 months"><${Payments} payouts=${payouts} /><//>`;
+}
+
 function Member({ node, round, hasChecks }) {
   const path = `v1/nodes/${node.node}`;
   const history = useResource(path, { load: readRounds, gapMs: 1_000 });
@@ -142,7 +150,8 @@ function Member({ node, round, hasChecks }) {
     <div class="stats">
       <${Stat} label="Standing" value=${badge(standingOf(node))} note=${count(node.strikes, "strike")} />
       <${Stat} label="Uptime, last day" value=${percent(node.uptime_day_percent)} note="median ${percent(median)}" />
-      <${Stat} label="Earned, not claimed" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
+      <${Stat} label="Balance today" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
+      ${node.paid_out > 0 && html`<${Stat} label="Paid out" value=${number(node.paid_out)} note="points in all payouts" />`}
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account?.claimed)} claimed in all" />
     </div>
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
@@ -151,6 +160,7 @@ function Member({ node, round, hasChecks }) {
     <${Explanation} from=${explanation} round=${round} />
     ${!needsAction && adviceCard}
     <${Objections} node=${node} />
+    <${Payouts} node=${node} />
     ${hasChecks && html`<${Service} node=${node} />`}
     <${Card} title="Changes of standing" actions=${html`<a href="#/changes?node=${node.node}">In the change log</a>`}>
       <${History} path="${path}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />

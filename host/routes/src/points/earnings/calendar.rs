@@ -24,6 +24,11 @@ pub struct Calendar {
 }
 
 impl Calendar {
+    /// The time of all periods, ms since 1970.
+    pub(super) fn times(&self) -> std::ops::Range<u64> {
+        self.edges_ms.first().copied().unwrap_or(0)..self.edges_ms.last().copied().unwrap_or(0)
+    }
+
     /// Parses the parameters. Without `to`, the last period is the current one. Without `from`, there are 31 days or 12
     /// months.
     pub fn parse(

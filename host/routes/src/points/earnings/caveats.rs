@@ -10,7 +10,7 @@ use store::Caveat;
 pub fn status(caveats: &BTreeSet<Caveat>) -> SumStatus {
     let status = |caveat: &Caveat| match caveat {
         Caveat::Open => SumStatus::Open,
-        Caveat::DividedSum | Caveat::Rewound => SumStatus::Approximate,
+        Caveat::DividedSum | Caveat::DividedByOwner | Caveat::Rewound => SumStatus::Approximate,
         Caveat::Deleted { .. } | Caveat::Restored { .. } => SumStatus::Incomplete,
     };
     caveats.iter().map(status).max().unwrap_or_default()
@@ -38,6 +38,9 @@ fn note(caveat: Caveat, names: &[&str]) -> Option<String> {
             "{subject} approximate: history has only the total of the rounds around a start or end. Whole days in UTC \
              are exact."
         ),
+        Caveat::DividedByOwner => {
+            format!("{subject} approximate: history has only the total of the rounds around a change of owner.")
+        }
         Caveat::Rewound => {
             format!("{subject} approximate: the cluster's time was set back, and points with later dates count here.")
         }

@@ -172,7 +172,7 @@ impl Results for Report {
             "source": source, "first_round": first_round, "last_round": last_round, "first_ms": first_ms,
             "last_ms": last_ms, "nodes": self.longest().map(|score| score.members().count()),
             "soon_ms": self.longest().map(|score| score.soon_ms), "accept": self.accepts,
-            "baseline": results.next(), "candidates": results.collect::<Value>(),
+            "baseline": results.next(), "candidates": results.collect::<Value>(), "notes": self.notes(),
         })
     }
 

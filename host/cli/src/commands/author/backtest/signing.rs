@@ -74,6 +74,10 @@ impl SigningReport {
         Ok(())
     }
 
+    fn notes(&self) -> Vec<String> {
+        (self.records() == 0).then(|| "no record was sealed in these rounds".into()).into_iter().collect()
+    }
+
     fn records(&self) -> u64 {
         self.policies.first().map_or(0, |(_, score)| score.total.signed + score.total.refused)
     }
@@ -120,6 +124,7 @@ impl Results for SigningReport {
             })
         });
         json!({
+            "notes": self.notes(),
             "source": { "cluster": self.cluster }, "first_round": self.rounds.0, "last_round": self.rounds.1,
             "records": self.records(), "baseline": results.next(), "candidates": results.collect::<Value>(),
         })
@@ -176,7 +181,6 @@ impl Results for SigningReport {
         totals
             .plots
             .push(Plot::Bars { parts: ["newly refused", "still refused", "newly signed", "still signed"], bars });
-        let notes = (self.records() == 0).then(|| "no record was sealed in these rounds".into()).into_iter().collect();
-        Document { facts, notes, sections: vec![totals, reasons, authors, records] }
+        Document { facts, notes: self.notes(), sections: vec![totals, reasons, authors, records] }
     }
 }

@@ -1,0 +1,20 @@
+// What payouts paid for some nodes.
+
+import { html } from "../vendor/preact.js";
+import { NONE, number, time } from "../lib/format.js";
+import { badge, code } from "./basics.js";
+import { Table } from "./table.js";
+
+const COLUMNS = {
+  Payout: ({ payout, returned }) => html`<a href="#/payouts/${payout}">${payout}</a> ${returned && badge("returned")}`,
+  "Earned until": (row) => time(row.until_ms),
+  Nodes: (row) => number(row.nodes),
+  Points: (row) => number(row.points),
+  Amount: (row) => row.amount ?? NONE,
+  Address: (row) => code(row.address) ?? "hidden",
+};
+
+/** `payouts` is that field of earnings. */
+export const Payments = ({ payouts }) => html`
+  <${Table} rows=${payouts.toReversed()} columns=${COLUMNS} numbers=${["Nodes", "Points", "Amount"]} />
+  ${payouts.some((row) => row.returned) && html`<p class="muted">Returned points were not paid, and went back to the nodes.</p>`}`;
