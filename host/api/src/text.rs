@@ -1,19 +1,13 @@
 //! Times as people read and type them, and hints that nodes and the command line share.
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 use kernel::RoundId;
+pub use kernel::base::format::format_utc;
 use kernel::policies::decide::Slot;
 
 /// The command that saves a failed policy call as a test case.
 pub fn capture_hint(slot: Slot, round: RoundId) -> String {
     format!("`pingward policy capture --slot {slot} --round {round}` saves the call as a test case")
-}
-
-/// A time (ms since 1970) in UTC; `-` beyond the year 9999.
-pub fn format_utc(ms: u64) -> String {
-    let time = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    time.map_or_else(|| "-".into(), |time| time.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 /// Reads a time with its offset: RFC 3339, or with a space before the offset, or with `UTC` or `GMT` as the offset.
@@ -31,6 +25,15 @@ pub fn parse_time(text: &str) -> Option<Timestamp> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_written_as_the_calendar_has_them() {
+        for ms in (0..20_000_000_000_000).step_by(999_983_321) {
+            let time = Timestamp::from_millisecond(ms).unwrap();
+            assert_eq!(format_utc(ms.unsigned_abs()), time.strftime("%Y-%m-%d %H:%M:%SZ").to_string());
+        }
+        assert_eq!([951_782_400_000, u64::MAX].map(format_utc), ["2000-02-29 00:00:00Z", "-"]);
+    }
 
     #[test]
     fn a_time_is_read_if_it_has_one_meaning() {

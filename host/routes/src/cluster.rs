@@ -47,7 +47,7 @@ pub async fn members(
 /// Adds a super as a learner.
 ///
 /// The super must be running and empty, and its config must name supers of the group. If a member of the group moved to
-/// another address with its disk, only its address changes. In a cluster with approvers, this needs the admin socket.
+/// another address with its disk, only its address changes. In a cluster with approvers, a new super needs the admin socket.
 #[utoipa::path(post, path = "/v1/cluster/members", operation_id = "add_super", tag = "cluster", request_body = AddBody,
     responses((status = 201, body = MemberChanged),
         (status = 409, description = "already_member, group_full, group_busy, unreachable, invitation")))]
@@ -64,7 +64,11 @@ pub async fn add(
     }
     let address = PeerAddress { key: None, ..address }.to_string();
     let method = by.operator.method();
-    app.read(app.await_linearizable().await?, move |state| state.check_admits_supers(method)).await?.body?;
+    let check = move |state: &kernel::State| {
+        let moves = state.meta.seats.iter().any(|seat| seat.holder.node == node);
+        if moves { Ok(()) } else { state.check_admits_supers(method) }
+    };
+    app.read(app.await_linearizable().await?, check).await?.body?;
     change_group(&app, by, StatusCode::CREATED, node, MembershipChange::Add { key: node, address }.into()).await
 }
 

@@ -1,4 +1,4 @@
-//! Formats counts, durations and bytes for people.
+//! Formats counts, durations, times and bytes for people.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -47,6 +47,21 @@ pub fn pluralize(count: &dyn Display, singular: &str, plural: &str) -> String {
 /// A number of rounds.
 pub fn rounds(count: u64) -> String {
     pluralize(&count, "round", "rounds")
+}
+
+/// A time (ms since 1970) in UTC; `-` beyond the year 9999.
+pub fn format_utc(ms: u64) -> String {
+    // Years are counted from March, so that a leap day is the last day. 400 years have 146,097 days.
+    let (days, seconds) = (ms / 86_400_000 + 719_468, ms / 1000 % 86_400);
+    let (era, day) = (days / 146_097, days % 146_097);
+    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
+    let day = day - (365 * year + year / 4 - year / 100);
+    let month = (5 * day + 2) / 153;
+    let (year, month, day) = (400 * era + year + month / 10, (month + 2) % 12 + 1, day - (153 * month + 2) / 5 + 1);
+    if year > 9999 {
+        return "-".into();
+    }
+    format!("{year}-{month:02}-{day:02} {:02}:{:02}:{:02}Z", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
 /// Bytes as lowercase hex digits, which are only formatted if they are shown.

@@ -18,8 +18,8 @@ pub const APPROVERS: usize = 16;
 pub const APPROVAL_MS: u64 = 7 * 86_400_000;
 /// Changes that wait for approvals. They are in the row that every command writes.
 pub const CHANGE_REQUESTS: usize = 8;
-/// Nodes that such a change names with their points.
-pub const APPROVAL_NODES: usize = 20;
+/// Nodes or addresses that such a change names with their points.
+pub const APPROVAL_RECEIVERS: usize = 20;
 /// Longest signed payload in the log, bytes: as long as a request to the API can be.
 pub const SIGNED_PAYLOAD_BYTES: usize = 64 << 10;
 /// Supers whose forged commands are stored.

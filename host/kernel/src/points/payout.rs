@@ -136,7 +136,7 @@ impl Share {
     }
 
     /// The text for the change log.
-    fn describe(self) -> String {
+    pub(crate) fn describe(self) -> String {
         let Self { members, points } = self;
         let plural = |count: i64| if count == 1 { "" } else { "s" };
         format!("{points} point{} to {members} member{}", plural(points.0), plural(members.into()))

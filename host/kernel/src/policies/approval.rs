@@ -24,6 +24,7 @@ use crate::{
 };
 
 pub mod changes;
+mod words;
 
 crate::named_enum! {
     /// A kind of change that can need approvals, as policies always do.

@@ -17,7 +17,7 @@ use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
 use http::Method;
-use kernel::base::limits::APPROVAL_NODES;
+use kernel::base::limits::APPROVAL_RECEIVERS;
 use kernel::points::compensate::content_key;
 use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
@@ -99,7 +99,7 @@ impl Compensate {
             }
         }
         // A request for approvals names only some of these lines, so approvers compare the digest.
-        let is_long = payments.len() > APPROVAL_NODES;
+        let is_long = payments.len() > APPROVAL_RECEIVERS;
         let digest = if is_long { format!("digest of the lines: {}\n", content_key(&payments)) } else { String::new() };
         let mut answer = if payments.is_empty() {
             to_json(&CompensationDryRun::default())

@@ -2,28 +2,22 @@
 //!
 //! An operation that lacks approvals is refused, and leaves a numbered request that describes it in plain words. Approvers
 //! sign the number and the words. The same operation then passes once.
-//!
-//! Invariant: the words are all that binds an approval, so operations with different effects have different words. They are
-//! stored, and changing them needs a new feature level.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::words::Words;
 use super::{Approval, ApprovalError, Scope};
-use crate::base::format::pluralize;
-use crate::base::limits::{APPROVAL_MS, APPROVAL_NODES, CHANGE_REQUESTS};
-use crate::members::admission::Terms;
+use crate::base::limits::{APPROVAL_MS, CHANGE_REQUESTS};
 use crate::operator::operate::Decision;
 use crate::operator::properties::Consent;
-use crate::points::compensate::content_key;
 use crate::points::receipts::content_digest;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, Compensation, Digest, Effects, FeatureLevel, Mode, NodeId, Operation,
-    Points, Rejection, Reply, SettingChange, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, Digest, Effects, FeatureLevel, Mode, NodeId, Operation, Rejection,
+    Reply, State,
 };
 
 /// A change that an operator has asked for, and that waits for approvals or for its repetition.
@@ -90,9 +84,9 @@ impl State {
             Consent::AdmitsSuper => return self.check_admits_supers(decision.by).map(|()| None),
             Consent::Nobody | Consent::Socket | Consent::Approvers(_) => return Ok(None),
         };
-        let Some(lines) = self.describe_change(operation)? else { return Ok(None) };
-        let open = self.change_requests(decision.now_ms).find(|request| request.lines == lines).cloned();
-        let request = open.unwrap_or_else(|| self.open_request(lines, decision, fx));
+        let Some(Words { binding, estimate }) = self.describe_change(operation)? else { return Ok(None) };
+        let open = self.change_requests(decision.now_ms).find(|request| request.lines.starts_with(&binding)).cloned();
+        let request = open.unwrap_or_else(|| self.open_request([binding, estimate].concat(), decision, fx));
         let missing = self.approvers().and_then(|approvers| approvers.shortfall(request.approvals.iter().copied()));
         let Some((signed, needed, missing)) = missing else { return Ok(Some(request.number)) };
         Err(Rejection::Approval(ApprovalError::Requested { scope, number: request.number, signed, needed, missing }))
@@ -142,76 +136,4 @@ impl State {
         fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason: format!("by {names}"), ..line });
         Ok(Reply::Done)
     }
-
-    /// The words that approvers sign; `None` if the operation would change nothing. An invalid operation is refused here, before
-    /// anybody is asked to sign it.
-    fn describe_change(&self, operation: &Operation) -> Result<Option<Vec<String>>, Rejection> {
-        if let Operation::Compensate(lines) = operation {
-            self.describe_compensation(lines, None)
-        } else if let Operation::CompensateOnce { key, lines } = operation {
-            self.describe_compensation(lines, Some(*key))
-        } else if let Operation::ChangeSettings(changes) = operation {
-            self.describe_settings(changes)
-        } else if let Operation::ApplyFileSettings(file) = operation {
-            let changes = self.changed_file_settings(file);
-            if changes.is_empty() || !self.follows_file() { Ok(None) } else { self.describe_settings(&changes) }
-        } else if let Operation::Invite { uses, terms, .. } = operation {
-            // Each attempt has a new secret, so the words cannot name it.
-            self.describe_terms(None, terms, &format!("Invite {}", pluralize(uses, "follower", "followers")))
-        } else if let Operation::Admit { node, terms } = operation {
-            self.describe_terms(Some(node), terms, &format!("Admit the key {node}"))
-        } else {
-            Ok(Some(Vec::from([format!("Apply the operation with the digest {}", content_digest(operation))])))
-        }
-    }
-
-    fn describe_compensation(
-        &self,
-        lines: &[Compensation],
-        key: Option<Digest>,
-    ) -> Result<Option<Vec<String>>, Rejection> {
-        let total = self.check_compensation(lines, key)?;
-        let again = if key.is_some() { "" } else { ", even if the same lines were paid before" };
-        let (points, count) = (pluralize(&total, "point", "points"), pluralize(&lines.len(), "line", "lines"));
-        let mut text = Vec::from([format!("Compensate with {points} in {count}{again}")]);
-        text.extend(receivers(lines.iter().map(|line| (line.node, line.points))));
-        text.push(format!("digest of the lines: {}", content_key(lines)));
-        Ok(Some(text))
-    }
-
-    fn describe_settings(&self, changes: &[SettingChange]) -> Result<Option<Vec<String>>, Rejection> {
-        let pairs = self.latest_settings().entries().into_iter().zip(self.settings_with(changes)?.entries());
-        let changed: Vec<_> = pairs.filter(|((_, from), (_, to))| from != to).collect();
-        let keys: Vec<&str> = changed.iter().map(|((key, _), _)| *key).collect();
-        let values = changed.iter().map(|((key, from), (_, to))| format!("{key} from {from} to {to}"));
-        Ok((!keys.is_empty()).then(|| [format!("Set {}", keys.join(", "))].into_iter().chain(values).collect()))
-    }
-
-    fn describe_terms(
-        &self,
-        node: Option<&NodeId>,
-        terms: &Terms,
-        what: &str,
-    ) -> Result<Option<Vec<String>>, Rejection> {
-        self.check_terms(node, terms)?;
-        Ok(Some(Vec::from([format!("{what}{}", terms.describe()), "the owner chooses where the pay goes".to_string()])))
-    }
-}
-
-/// The nodes that get the most points, and the sum of the others. Names are left out, because nodes choose and change them.
-fn receivers(payments: impl Iterator<Item = (NodeId, Points)>) -> Vec<String> {
-    let mut sums = BTreeMap::new();
-    for (node, points) in payments {
-        let sum = sums.entry(node).or_insert(Points::ZERO);
-        *sum = sum.plus(points);
-    }
-    let mut sums: Vec<(NodeId, Points)> = sums.into_iter().collect();
-    sums.sort_by_key(|(_, points)| core::cmp::Reverse(*points));
-    let others = sums.split_off(sums.len().min(APPROVAL_NODES));
-    let mut lines: Vec<String> = sums.iter().map(|(node, points)| format!("{points} to {node}")).collect();
-    if !others.is_empty() {
-        let rest = others.iter().fold(Points::ZERO, |sum, (_, points)| sum.plus(*points));
-        lines.push(format!("{rest} to {}", pluralize(&others.len(), "other node", "other nodes")));
-    }
-    lines
 }

@@ -1,6 +1,9 @@
 use super::*;
 use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE};
 use crate::members::admission::Terms;
+use crate::points::amounts::{Basis, Decimals, Price};
+use crate::points::payout::tests::with_address;
+use crate::points::payout::{CutOff, PayoutRequest};
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{SimulatedRound, World, policy};
 use crate::signed::tests::{id, payload, sign, signed};
@@ -187,6 +190,39 @@ fn an_approval_ends_with_its_signers_its_week_or_a_changed_address() {
         event(&mut world);
         world.request(&close);
     }
+}
+
+#[test]
+fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() {
+    let mut world = with_address();
+    world.require_all();
+    let (now_ms, member) = (world.state.meta.stamp_ms, world.state.members[&id(1)].profile.number);
+    let close = |world: &World, rate, until_ms| {
+        let until = Some(CutOff::new(until_ms, 0, [(member, Points(20))]));
+        let (price, digest) =
+            (Price::new(Basis::Rate, rate, Decimals::new(2)).ok(), world.state.payout_digest(until.as_ref()));
+        PayoutRequest { price, until, digest, ..PayoutRequest::new("march", 0) }.into_operation()
+    };
+    let number = world.request(&close(&world, "0.5", now_ms));
+    let fields = world.signed_fields(number);
+    assert!(fields.contains("price: 0.5 for each point") && fields.contains("20 to bank 1"), "{fields}");
+    world.settle(&SimulatedRound::default());
+    world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields).unwrap();
+    assert_ne!(world.request(&close(&world, "5", now_ms)), number);
+    assert_ne!(world.request(&close(&world, "0.5", now_ms - 1)), number);
+    world.operate("", close(&world, "0.5", now_ms)).reply.unwrap();
+
+    let rows = vec![(0, world.stored_rows.payout_rows[&1][0].clone())];
+    let back = Operation::ReturnPayout { name: "march".into(), rows };
+    let number = world.request(&back);
+    world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &world.signed_fields(number)).unwrap();
+    world.operate("", back).reply.unwrap();
+    assert_eq!(world.state.paid_points(), Points::ZERO);
+
+    let without_cut_off = PayoutRequest::new("april", 0).into_operation();
+    let number = world.request(&without_cut_off);
+    world.settle(&SimulatedRound::default());
+    assert_eq!(world.request(&without_cut_off), number);
 }
 
 #[test]

@@ -1,0 +1,136 @@
+//! The words that approvers sign.
+//!
+//! Invariant: the words are all that binds an approval, so operations that an operator can give different effects have
+//! different words. They are stored, and changing them needs a new feature level.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt::Display;
+
+use crate::base::format::{format_utc, pluralize};
+use crate::base::limits::APPROVAL_RECEIVERS;
+use crate::members::admission::Terms;
+use crate::points::amounts::{Basis, Price};
+use crate::points::compensate::content_key;
+use crate::points::payout::{PayoutPlan, PayoutRequest, PayoutRow};
+use crate::points::receipts::content_digest;
+use crate::{Compensation, Digest, NodeId, Operation, Points, Rejection, SettingChange, State};
+
+/// A change in plain words.
+pub(super) struct Words {
+    /// A summary, then the details. A repetition must have the same ones.
+    pub(super) binding: Vec<String>,
+    /// The amounts at this time, which rounds and claims may change while the approvers read.
+    pub(super) estimate: Vec<String>,
+}
+
+impl Words {
+    fn new(summary: String, details: impl IntoIterator<Item = String>) -> Self {
+        Self { binding: [summary].into_iter().chain(details).collect(), estimate: Vec::new() }
+    }
+}
+
+impl State {
+    /// `None` if the operation would change nothing. An invalid operation is refused here, before anybody is asked to sign it.
+    pub(super) fn describe_change(&self, operation: &Operation) -> Result<Option<Words>, Rejection> {
+        if let Operation::Compensate(lines) = operation {
+            self.describe_compensation(lines, None).map(Some)
+        } else if let Operation::CompensateOnce { key, lines } = operation {
+            self.describe_compensation(lines, Some(*key)).map(Some)
+        } else if let Operation::ClosePayout { name, minimum } = operation {
+            self.describe_close(&PayoutRequest::new(name, *minimum))
+        } else if let Operation::ClosePayoutWith(request) = operation {
+            self.describe_close(request)
+        } else if let Operation::ReturnPayout { name, rows } = operation {
+            self.describe_return(name, rows)
+        } else if let Operation::ChangeSettings(changes) = operation {
+            self.describe_settings(changes)
+        } else if let Operation::ApplyFileSettings(file) = operation {
+            let changes = self.changed_file_settings(file);
+            if changes.is_empty() || !self.follows_file() { Ok(None) } else { self.describe_settings(&changes) }
+        } else if let Operation::Invite { uses, terms, .. } = operation {
+            // Each attempt has a new secret, so the words cannot name it.
+            self.describe_terms(None, terms, &format!("Invite {}", pluralize(uses, "follower", "followers"))).map(Some)
+        } else if let Operation::Admit { node, terms } = operation {
+            self.describe_terms(Some(node), terms, &format!("Admit the key {node}")).map(Some)
+        } else {
+            Ok(Some(Words::new(format!("Apply the operation with the digest {}", content_digest(operation)), [])))
+        }
+    }
+
+    fn describe_compensation(&self, lines: &[Compensation], key: Option<Digest>) -> Result<Words, Rejection> {
+        let total = self.check_compensation(lines, key)?;
+        let again = if key.is_some() { "" } else { ", even if the same lines were paid before" };
+        let (points, count) = (pluralize(&total, "point", "points"), pluralize(&lines.len(), "line", "lines"));
+        let nodes = receivers(lines.iter().map(|line| (line.node, line.points)));
+        let digest = format!("digest of the lines: {}", content_key(lines));
+        Ok(Words::new(format!("Compensate with {points} in {count}{again}"), nodes.chain([digest])))
+    }
+
+    /// Binds the terms, and all else that an operator can change. The points follow from these.
+    fn describe_close(&self, request: &PayoutRequest) -> Result<Option<Words>, Rejection> {
+        let PayoutPlan::New(payout, rows) = self.plan_payout(request)? else { return Ok(None) };
+        let until = payout.until_ms.map_or_else(|| "its close".into(), format_utc);
+        let price = payout.price.as_ref().map_or_else(
+            || "no price".into(),
+            |Price { basis, value, decimals }| {
+                let what = if *basis == Basis::Rate { "for each point" } else { "for all points" };
+                format!("price: {value} {what}, with {} decimals", decimals.get())
+            },
+        );
+        let digest = content_digest(&(payout.until_ms, self.payout_digest(request.until.as_ref())));
+        let words = Words::new(
+            format!("Close the payout {} with the points earned before {until}", payout.name),
+            [
+                price,
+                format!("minimum: {}", pluralize(&payout.minimum, "point", "points")),
+                format!("digest of the addresses and compensations: {digest}"),
+            ],
+        );
+        let total = format!("when requested, it would have paid {}:", payout.paid.describe());
+        let addresses = receivers(rows.iter().map(|row| (row.address.as_str(), row.points)));
+        Ok(Some(Words { estimate: [total].into_iter().chain(addresses).collect(), ..words }))
+    }
+
+    fn describe_return(&self, name: &str, rows: &[(u32, PayoutRow)]) -> Result<Option<Words>, Rejection> {
+        let share = self.plan_return(name, rows)?;
+        let Some(payout) = self.payout(name).filter(|_| share.members > 0) else { return Ok(None) };
+        let rows: Vec<_> = rows.iter().filter(|(position, _)| !payout.is_returned(*position as usize)).collect();
+        let summary = format!("Return {} from the payout {}, to be paid again", share.describe(), payout.name);
+        let nodes = receivers(rows.iter().map(|(_, row)| (row.node, row.points)));
+        Ok(Some(Words::new(summary, nodes.chain([format!("digest of the rows: {}", content_digest(&rows))]))))
+    }
+
+    fn describe_settings(&self, changes: &[SettingChange]) -> Result<Option<Words>, Rejection> {
+        let pairs = self.latest_settings().entries().into_iter().zip(self.settings_with(changes)?.entries());
+        let changed: Vec<_> = pairs.filter(|((_, from), (_, to))| from != to).collect();
+        let keys: Vec<&str> = changed.iter().map(|((key, _), _)| *key).collect();
+        let values = changed.iter().map(|((key, from), (_, to))| format!("{key} from {from} to {to}"));
+        Ok((!keys.is_empty()).then(|| Words::new(format!("Set {}", keys.join(", ")), values)))
+    }
+
+    fn describe_terms(&self, node: Option<&NodeId>, terms: &Terms, what: &str) -> Result<Words, Rejection> {
+        self.check_terms(node, terms)?;
+        Ok(Words::new(format!("{what}{}", terms.describe()), ["the owner chooses where the pay goes".to_string()]))
+    }
+}
+
+/// The keys or addresses that get the most points, and the sum of the others. Names are left out, because nodes choose them.
+fn receivers<R: Ord + Display>(payments: impl Iterator<Item = (R, Points)>) -> alloc::vec::IntoIter<String> {
+    let mut sums = BTreeMap::new();
+    for (receiver, points) in payments {
+        let sum = sums.entry(receiver).or_insert(Points::ZERO);
+        *sum = sum.plus(points);
+    }
+    let mut sums: Vec<(R, Points)> = sums.into_iter().collect();
+    sums.sort_by_key(|(_, points)| core::cmp::Reverse(*points));
+    let others = sums.split_off(sums.len().min(APPROVAL_RECEIVERS));
+    let mut lines: Vec<String> = sums.iter().map(|(receiver, points)| format!("{points} to {receiver}")).collect();
+    if !others.is_empty() {
+        let rest = others.iter().fold(Points::ZERO, |sum, (_, points)| sum.plus(*points));
+        lines.push(format!("{rest} to {}", pluralize(&others.len(), "other", "others")));
+    }
+    lines.into_iter()
+}
