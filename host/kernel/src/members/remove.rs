@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::limits::{PAYOUT_WAIT_DAYS, REMOVED_MEMBERS, STORED_QUEUES};
+use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
@@ -36,15 +36,13 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
-        if self.payout_wait(&self.meta.settings).for_operator().holds(member, settled) {
+        if self.payout_wait(&self.meta.settings).holds(member, settled) {
             let is_expelled =
                 self.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
             let remedy = match self.accepted_address(member) {
-                None => {
-                    format!("its owner must set an address; without one, retry {PAYOUT_WAIT_DAYS} days after it left")
-                }
-                Some(_) if is_expelled && self.has_level(FeatureLevel::SIX) => "admit it again, then close one".into(),
-                Some(_) => "close one first".into(),
+                None => "its owner must set a payout address, or claim them",
+                Some(_) if is_expelled && self.has_level(FeatureLevel::SIX) => "admit it again, then close one",
+                Some(_) => "close one first",
             };
             return Some(format!("its {} points wait for a payout: {remedy}", hot.earned));
         }

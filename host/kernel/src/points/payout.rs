@@ -251,11 +251,6 @@ pub(crate) struct PayoutWait {
 }
 
 impl PayoutWait {
-    /// The rule for an operator's removal, which frees the quota of a network even if the table of members has space.
-    pub(crate) const fn for_operator(self) -> Self {
-        Self { needs_space: true, ..self }
-    }
-
     pub(crate) fn holds(self, member: &Member, settled: RoundId) -> bool {
         if member.hot.earned <= Points::ZERO {
             return false;
