@@ -154,10 +154,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_payout_round_trips() {
+    fn any_payout(draw: &mut Draw) -> Payout {
         let share = |draw: &mut Draw| Share { members: draw.number() as u32, points: Points(draw.number() as i64) };
-        let any = |draw: &mut Draw| Payout {
+        Payout {
             number: draw.number() as u32,
             name: draw.text(),
             index: LogIndex(draw.number()),
@@ -172,14 +171,34 @@ mod tests {
             until_ms: None,
             price: None,
             returned: None,
-        };
-        check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "b7c71947d9dd6408");
+        }
+    }
+
+    #[test]
+    fn a_payout_round_trips() {
+        check::round_trip(any_payout, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "b7c71947d9dd6408");
     }
 
     #[test]
     fn rows_round_trip() {
         let any = |draw: &mut Draw| draw.some(any_row);
         check::round_trip(any, |rows| encode(TABLE, rows), |bytes| decode(TABLE, 0, bytes), "42f91fc803946777");
+    }
+
+    #[test]
+    fn the_rows_of_a_node_and_of_an_owner_are_found_in_every_block() {
+        let draw = &mut Draw::new(1);
+        let mut rows: Vec<_> = (0..600).map(|_| any_row(draw)).collect();
+        let (node, owner) = (NodeId([1; 32]), NodeId([2; 32]));
+        (rows[0].owner, rows[256].node, rows[599].owner) = (Some(owner), node, Some(owner));
+        // The index knows only the first bytes of a key.
+        rows[300].node = node;
+        rows[300].node.0[31] = 0;
+        let store = Store::open(&Disk::memory(), 0).unwrap();
+        store.commit(&[], &[RowWrite::PayoutRows(1, rows[..].into())]).unwrap();
+        let payout = Payout { number: 1, paid: Share { members: 600, points: Points(1) }, ..any_payout(draw) };
+        let found = store.payout_rows_of(&payout, &[node, owner].into()).unwrap();
+        assert_eq!(found, [0, 256, 599].map(|position| (position, rows[position].clone())));
     }
 
     #[test]

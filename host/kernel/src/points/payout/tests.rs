@@ -5,11 +5,15 @@ use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYP
 use crate::members::owner::key::KeyError;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::operator::names::OperatorRole;
+use crate::points::amounts::{Basis, Decimals};
 use crate::points::statement::StatementTree;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::ProofError;
 use crate::signed::tests::{id, signed};
 use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Super};
+
+mod books;
+mod year;
 
 const OWNER: u8 = 50;
 
@@ -32,10 +36,25 @@ fn address(world: &World) -> Option<&str> {
 }
 
 pub(crate) fn close(world: &mut World, name: &str) -> (Payout, Vec<PayoutRow>) {
-    let reply = world.operate("", Operation::ClosePayout { name: name.into(), minimum: 0 }).reply;
+    close_with(world, PayoutRequest::new(name, 0))
+}
+
+pub(crate) fn close_with(world: &mut World, request: PayoutRequest) -> (Payout, Vec<PayoutRow>) {
+    let reply = world.operate("", request.into_operation()).reply;
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
     let rows = world.stored_rows.payout_rows[&payout.number].to_vec();
     (*payout, rows)
+}
+
+/// Returns these rows of a payout, and tells whether points moved.
+pub(crate) fn return_rows(world: &mut World, name: &str, rows: Vec<(u32, PayoutRow)>) -> Result<bool, Rejection> {
+    let reply = world.operate("", Operation::ReturnPayout { name: name.into(), rows }).reply?;
+    Ok(matches!(reply, Reply::Payout { is_new: true, .. }))
+}
+
+/// A rate in a currency with two decimals.
+pub(crate) fn rate(text: &str) -> Option<Price> {
+    Some(Price::new(Basis::Rate, text, Decimals::new(2)).unwrap())
 }
 
 /// The members 1 and 2 with 20 points each, of which the first has an address.
@@ -166,7 +185,7 @@ fn the_digest_of_rows_has_the_documented_form() {
 }
 
 #[test]
-fn an_absent_member_does_not_wait_for_a_payout_for_ever() {
+fn at_level_5_an_absent_member_does_not_wait_for_a_payout_for_ever() {
     let settings = Settings { interval_ms: 3_600_000, forget_days: 1, ..Settings::default() };
     let mut world = World::create(settings, &["flat"]);
     world.raise_level(FeatureLevel::FIVE);

@@ -2,8 +2,8 @@
 
 use crate::Points;
 use crate::points::address::PayoutAddress;
-use crate::points::payout::tests::{close, with_address};
-use crate::points::payout::{Payout, PayoutRow};
+use crate::points::payout::tests::{close, close_with, rate, return_rows, with_address};
+use crate::points::payout::{Payout, PayoutRequest, PayoutRow};
 use crate::replay::audit::{Auditor, Stop};
 use crate::signed::tests::id;
 
@@ -32,4 +32,22 @@ fn an_audit_finds_every_change_of_a_stored_payout() {
     stored.payouts.insert(1, Payout { name: "may".into(), ..payout });
     let Err(Stop::Difference(found)) = auditor.compare_state(&stored) else { panic!("no difference") };
     assert_eq!(found.subject, "stored state, payouts, field `name`");
+}
+
+#[test]
+fn an_audit_finds_a_wrong_amount_and_a_return_of_other_points() {
+    let mut world = with_address();
+    let (_, rows) = close_with(&mut world, PayoutRequest { price: rate("1"), ..PayoutRequest::new("march", 0) });
+    return_rows(&mut world, "march", vec![(0, PayoutRow { points: Points(7), ..rows[0].clone() })]).unwrap();
+    let (_, later) = close_with(&mut world, PayoutRequest { price: rate("1"), ..PayoutRequest::new("april", 0) });
+    return_rows(&mut world, "april", vec![(0, later[0].clone())]).unwrap();
+    let auditor = Auditor::new(world.state.clone());
+    let found = |number: u32, rows: &[PayoutRow]| match auditor.compare_payout(&world.state.payouts[&number], rows) {
+        Err(Stop::Difference(found)) => found.subject,
+        other => format!("{other:?}"),
+    };
+    assert_eq!(found(1, &rows), "returned points of the payout march");
+    assert_eq!(found(2, &later), "Ok(())");
+    let changed = PayoutRow { points_before: Some(Points(1)), ..later[0].clone() };
+    assert_eq!(found(2, &[changed]), "rows with a wrong amount of the payout april");
 }

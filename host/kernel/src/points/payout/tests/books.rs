@@ -1,0 +1,206 @@
+//! One test for each rule of prices, cut-offs, previews, returns and leavers.
+
+use super::*;
+use crate::{Amount, Compensation, SettingChange, testing};
+
+const ETHEREUM: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+
+/// Members with 20 points each, and with these addresses unless they are empty. A round takes an hour. The table of members
+/// has four rows for each `guardrails.rows_factor`.
+fn network(rows_factor: u64, members: &[(&str, &str)]) -> World {
+    let settings = Settings { interval_ms: 3_600_000, forget_days: 1, members: 4, rows_factor, ..Settings::default() };
+    let mut world = World::create(settings, &["flat"]);
+    world.raise_level(FeatureLevel::SIX);
+    for (name, address) in members {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+        if !address.is_empty() {
+            give_address(&mut world, name, address).unwrap();
+        }
+    }
+    rounds(&mut world, 3);
+    world
+}
+
+fn give_address(world: &mut World, name: &str, address: &str) -> Result<Reply, Rejection> {
+    let action = OwnerAction::SetPayoutAddress { address: Some(address.into()) };
+    world.apply(world.owner_request(node(name), action)).reply
+}
+
+fn rounds(world: &mut World, count: u64) {
+    for _ in 0..count {
+        world.now_ms += 3_600_000;
+        let settle = world.settlement(&SimulatedRound::default());
+        world.apply_quickly(Command::Settle(Box::new(settle))).reply.unwrap();
+    }
+}
+
+fn leave(world: &mut World, name: &str) {
+    world.apply(Command::Leave(Leave { node: node(name), now_ms: world.now_ms })).reply.unwrap();
+}
+
+fn compensate(world: &mut World, name: &str, points: i64) {
+    let line = Compensation { node: node(name), points: Points(points), round: RoundId(1), reason: String::new() };
+    world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
+}
+
+fn paid(rows: &[PayoutRow]) -> Vec<(&str, i64)> {
+    rows.iter().map(|row| (row.name.as_str(), row.points.0)).collect()
+}
+
+fn earned(world: &World, name: &str) -> Option<i64> {
+    world.state.members.get(&node(name)).map(|member| member.hot.earned.0)
+}
+
+fn refusal(world: &mut World, request: PayoutRequest) -> PayoutError {
+    let reply = world.operate("", request.into_operation()).reply;
+    let Err(Rejection::Payout(error)) = reply else { panic!("{reply:?}") };
+    error
+}
+
+#[test]
+fn the_minimum_applies_per_address_and_not_to_a_member_that_left() {
+    let mut world = network(9, &[("A", "shared"), ("B", "shared"), ("C", "c"), ("D", "d")]);
+    leave(&mut world, "D");
+    rounds(&mut world, 1);
+    let (payout, rows) = close_with(&mut world, PayoutRequest::new("march", 60));
+    assert_eq!(paid(&rows), [("a", 30), ("b", 30), ("d", 30)]);
+    assert_eq!(payout.below_minimum, Share { members: 1, points: Points(30) });
+}
+
+#[test]
+fn the_amounts_of_rows_add_up_to_the_transfer_to_their_address() {
+    let mut world = network(9, &[("A", "shared"), ("B", "b"), ("C", "shared")]);
+    let price = Some(Price::new(Basis::Budget, "1", Decimals::new(1)).unwrap());
+    let (payout, rows) = close_with(&mut world, PayoutRequest { price, ..PayoutRequest::new("march", 0) });
+    assert_eq!(rows.iter().map(|row| payout.amount_of(row).unwrap()).collect::<Vec<_>>(), [3, 3, 3]);
+    rounds(&mut world, 1);
+    let (payout, rows) =
+        close_with(&mut world, PayoutRequest { price: rate("0.0015"), ..PayoutRequest::new("may", 0) });
+    assert_eq!(rows.iter().map(|row| payout.amount_of(row).unwrap()).collect::<Vec<_>>(), [1, 1, 2]);
+
+    let price = rate("1").map(|price| Price { value: "1,5".into(), ..price });
+    let request = PayoutRequest { price, ..PayoutRequest::new("june", 0) };
+    assert_eq!(refusal(&mut world, request), PayoutError::Price(AmountError::Malformed));
+}
+
+#[test]
+fn a_cut_off_pays_at_most_its_limits_and_the_balances() {
+    let mut world = network(9, &[("A", "a"), ("B", "b"), ("C", "c")]);
+    let limits =
+        [("B", 99), ("A", 5)].map(|(name, points)| (world.state.members[&node(name)].profile.number, Points(points)));
+    let now_ms = world.now_ms;
+    let request =
+        |name, time_ms| PayoutRequest { until: Some(CutOff::new(time_ms, 0, limits)), ..PayoutRequest::new(name, 0) };
+    assert_eq!(refusal(&mut world, request("march", now_ms + 1)), PayoutError::FutureCutOff { now_ms });
+    let (payout, rows) = close_with(&mut world, request("march", now_ms));
+    assert_eq!((paid(&rows), payout.until_ms), (vec![("a", 5), ("b", 20)], Some(now_ms)));
+    assert_eq!(refusal(&mut world, request("twin", now_ms)), PayoutError::Changed, "the limits are used up");
+}
+
+#[test]
+fn a_close_is_refused_if_more_than_rounds_happened_since_its_preview() {
+    let mut world = network(9, &[("A", "a"), ("B", ""), ("C", "c")]);
+    let preview =
+        |world: &World| PayoutRequest { digest: world.state.payout_digest(None), ..PayoutRequest::new("may", 0) };
+    let changes: [fn(&mut World); 6] = [
+        |world| drop(give_address(world, "A", "thief")),
+        |world| drop(give_address(world, "B", "b")),
+        |world| compensate(world, "A", 1_000_000),
+        |world| drop(world.operate("", Operation::Expel(node("C")))),
+        |world| drop(close(world, "march")),
+        |world| {
+            let row = world.stored_rows.payout_rows[&1][1].clone();
+            return_rows(world, "march", vec![(1, row)]).unwrap();
+        },
+    ];
+    for change in changes {
+        let request = preview(&world);
+        change(&mut world);
+        assert_eq!(refusal(&mut world, request), PayoutError::Changed);
+    }
+    let request = preview(&world);
+    rounds(&mut world, 1);
+    let first = close_with(&mut world, request.clone());
+    assert_eq!(paid(&first.1), [("a", 10), ("b", 30)]);
+    assert_eq!(close_with(&mut world, request), first, "a retry gets the first answer");
+}
+
+#[test]
+fn a_preview_marks_new_and_changed_addresses() {
+    let mut world = network(9, &[("A", "a"), ("B", "b"), ("C", "")]);
+    let (_, last) = close(&mut world, "march");
+    give_address(&mut world, "B", "other").unwrap();
+    give_address(&mut world, "C", "c").unwrap();
+    rounds(&mut world, 1);
+    let (_, rows) = close(&mut world, "april");
+    let changes = [(1, Some(last[1].address.clone())), (2, None)];
+    let changes = changes.map(|(position, before)| AddressChange { position, before });
+    assert_eq!(world.state.address_changes(&rows, &last), changes);
+}
+
+#[test]
+fn a_row_returns_once_and_is_neither_income_nor_a_claim() {
+    let mut world = network(9, &[("A", "a"), ("B", "b")]);
+    world.apply(Command::Claim(testing::claim(node("B"), 1, Amount::Exactly(5), world.now_ms))).reply.unwrap();
+    let (_, rows) = close(&mut world, "march");
+    let totals = |world: &World| {
+        let member = &world.state.members[&node("B")];
+        [member.hot.earned, member.claimed(), member.paid_out(), world.state.paid_points(), world.state.meta.issued]
+    };
+    assert_eq!(totals(&world), [0, 5, 15, 35, 40].map(Points));
+    let row = |position: u32, points| (position, PayoutRow { points: Points(points), ..rows[1].clone() });
+    for wrong in [vec![row(2, 15)], vec![row(1, 36)], vec![row(1, -1)], vec![row(1, 15), row(1, 15)]] {
+        assert_eq!(return_rows(&mut world, "march", wrong), Err(Rejection::Payout(PayoutError::WrongRows)));
+    }
+    assert_eq!(return_rows(&mut world, "may", vec![row(1, 15)]), Err(Rejection::Payout(PayoutError::Unknown)));
+    for moves in [true, false] {
+        assert_eq!(return_rows(&mut world, "march", vec![row(1, 15)]), Ok(moves));
+        assert_eq!(totals(&world), [15, 5, 0, 20, 40].map(Points));
+    }
+    assert_eq!(paid(&close(&mut world, "april").1), [("b", 15)]);
+}
+
+#[test]
+fn a_return_finds_a_member_that_retired_and_was_removed() {
+    let mut world = network(9, &[("A", "closed account")]);
+    world.apply(world.owner_request(node("A"), OwnerAction::Retire { reason: String::new() })).reply.unwrap();
+    let (_, rows) = close(&mut world, "march");
+    rounds(&mut world, 30);
+    assert_eq!(earned(&world, "A"), None);
+    return_rows(&mut world, "march", vec![(0, rows[0].clone())]).unwrap();
+    assert_eq!(world.apply(Command::Join(world.join("A"))).reply, Err(Rejection::Retired));
+    give_address(&mut world, "A", "new account").unwrap();
+    rounds(&mut world, 30);
+    let (_, rows) = close(&mut world, "april");
+    assert_eq!((paid(&rows), rows[0].address.as_str()), (vec![("a", 20)], "new account"));
+}
+
+#[test]
+fn points_wait_for_an_address_or_an_admission_until_the_table_of_members_fills() {
+    for (rows_factor, without_address) in [(9, Some(20)), (1, None)] {
+        let mut world = network(rows_factor, &[("A", ""), ("B", "b"), ("C", "")]);
+        world.operate("", Operation::Expel(node("B"))).reply.unwrap();
+        close(&mut world, "march");
+        world.apply(world.owner_request(node("A"), OwnerAction::Retire { reason: String::new() })).reply.unwrap();
+        rounds(&mut world, 24 * PAYOUT_WAIT_DAYS);
+        for name in ["A", "B"] {
+            let reply = world.operate("", Operation::RemoveMember(node(name))).reply;
+            assert!(matches!(reply, Err(Rejection::NotRemovable { why }) if why.contains("wait for a payout")));
+        }
+        rounds(&mut world, 3);
+        assert_eq!((earned(&world, "A"), earned(&world, "B")), (without_address, Some(20)));
+    }
+}
+
+#[test]
+fn a_network_that_needs_ethereum_neither_accepts_nor_pays_another_address() {
+    let mut world = network(9, &[("A", "bank"), ("B", ETHEREUM)]);
+    let change = SettingChange { key: "payouts.addresses".into(), value: "ethereum".into() };
+    world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
+    rounds(&mut world, 2);
+    for text in ["ADDRESS", "0x5aAe…eAed", &format!("eth:{ETHEREUM}"), &format!("<{ETHEREUM}>")] {
+        assert!(matches!(give_address(&mut world, "A", text), Err(Rejection::Malformed { .. })), "{text}");
+    }
+    let (payout, rows) = close(&mut world, "march");
+    assert_eq!((paid(&rows), payout.without_address.members), (vec![("b", 40)], 1));
+}
