@@ -375,6 +375,8 @@ codes! {
         "give it an empty data_dir, the group's cluster.id, and supers of the group in cluster.supers";
     ChangeRefused "change_refused" 409 "the group was not changed",
         "the group rejected the change", "`pingward cluster members` shows the state of the group";
+    RestoreUnconfirmed "restore_unconfirmed" 409 "the restore is not confirmed",
+        "no admin has confirmed the restore from a backup", "an admin must run `pingward cluster confirm-restore`";
     NoPermit "no_permit" 409 "there is no such permit",
         "the join token was used or revoked, or has expired", "`pingward token list` shows the valid tokens";
     CannotProfile "cannot_profile" 409 "no profile can be recorded",

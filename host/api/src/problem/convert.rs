@@ -199,6 +199,7 @@ impl From<PayoutError> for Problem {
                     .hint("wait for the end of the period, or choose an earlier time")
             }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
+            PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
             PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }
     }

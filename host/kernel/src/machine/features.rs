@@ -91,6 +91,7 @@
 //! - A [`payout`](crate::points::payout) has a price, a cut-off and returns, and its minimum applies per address. Points
 //!   wait for it after their member has left.
 //! - History has the [`past`](crate::members::owner::past) owners of members.
+//! - A [`restore`](crate::supers::restore) applies later decisions again, and stops payouts until it is confirmed.
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 //! - A member that was not seen since an outage of the supers leaves the queue without a strike. See
 //!   [`goodbye`](crate::members::goodbye). Reports name the members that a super rejected.

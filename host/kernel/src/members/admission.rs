@@ -261,7 +261,7 @@ impl State {
         }
     }
 
-    fn former_member(&self, key: &NodeId) -> Option<&FormerMember> {
+    pub(crate) fn former_member(&self, key: &NodeId) -> Option<&FormerMember> {
         self.wallets.get(key)?.former.as_deref()
     }
 
@@ -269,7 +269,7 @@ impl State {
         self.change_wallet(key, |wallet| wallet.status = status.map(Box::new), fx);
     }
 
-    fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), fx: &mut Effects) {
+    pub(crate) fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), fx: &mut Effects) {
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(key).or_insert(empty);
         change(wallet);

@@ -428,6 +428,10 @@ impl State {
         if let OwnerChange::OwnerSet(key) = change {
             self.set_owner(node, key, fx);
         }
+        if let OwnerChange::KeyAnnounced(new_key) = change {
+            // The new key is a member only if it has joined as a duplicate after a restore.
+            self.dequeue(new_key, fx);
+        }
         if let OwnerChange::Retired(retirement) = &change {
             self.dequeue(node, fx);
             if retirement.paid > Points::ZERO {

@@ -14,7 +14,7 @@ use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
 
 /// A settlement in flight may still name a member that has just left. After this number of rounds, none does.
-const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
+pub(super) const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
 
 impl State {
     /// Why a member cannot be removed; `None` if it can.

@@ -91,6 +91,8 @@ impl State {
             }
             Operation::RewindTime { true_ms } => self.rewind_time(*true_ms, decision, fx),
             Operation::ConfirmTime => self.confirm_time(decision, fx),
+            Operation::ConfirmRestore => Ok(self.confirm_restore(decision, fx)),
+            Operation::Recover(step) => self.recover(step, decision, fx),
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),

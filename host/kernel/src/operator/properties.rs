@@ -96,6 +96,8 @@ impl Operation {
         let (role, target, level, in_dispute, after_restore, consent) = match self {
             Self::AcceptRound => (Admin, None, Assumed(any), Allowed, Kept, Nobody),
             Self::RewindTime { .. } | Self::ConfirmTime => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
+            Self::ConfirmRestore => (Admin, None, Enforced(FeatureLevel::SIX), Allowed, Undone, Nobody),
+            Self::Recover(_) => (Admin, None, Enforced(FeatureLevel::SIX), Refused, Kept, Socket),
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
                 (Admin, Some(Settings), Assumed(any), Allowed, Kept, Approvers(Scope::Settings))
             }

@@ -104,6 +104,9 @@ pub enum PayoutError {
     /// The rows to return cannot be those of the payout.
     #[n(4)]
     WrongRows,
+    /// The backup may lack a payout of the same points.
+    #[n(230)]
+    UnconfirmedRestore,
 }
 
 impl fmt::Display for PayoutError {
@@ -116,6 +119,9 @@ impl fmt::Display for PayoutError {
             Self::Unknown => f.write_str("no payout has this name"),
             Self::FutureCutOff { .. } => f.write_str("the period of this payout has not ended yet"),
             Self::Price(error) => write!(f, "the price: {error}"),
+            Self::UnconfirmedRestore => {
+                f.write_str("the cluster was restored from a backup, and closes no payout until an admin confirms that")
+            }
             Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
         }
     }

@@ -208,7 +208,7 @@ impl Approvers {
         Ok(())
     }
 
-    fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let keys: Vec<_> = self.keys.iter().map(|approver| format!("{} ({})", approver.name, approver.key)).collect();
         let scopes: Vec<_> = self.scopes().iter().map(|scope| scope.name()).collect();
         let also = if scopes.is_empty() { String::new() } else { format!("; also for {}", scopes.join(", ")) };

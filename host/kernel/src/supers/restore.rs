@@ -8,6 +8,8 @@
 //! finds its own genesis in the list knows that this cluster continues its own. The restore removes all members from
 //! the queue, as a goodbye does, so that they are not judged before they return. Their return does not count as a join.
 //! The pool stays, as an old one, until a service passes again.
+//!
+//! Whatever followed the backup is lost, unless a [`recovery`] applies it again. The [`report`] tells an admin which is which.
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
@@ -19,9 +21,14 @@ use crate::base::limits::ANCESTORS;
 use crate::members::{QueueState, REMOVED_BY_SUPERS};
 use crate::round::{Presence, SeatRow};
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, Rejection, Reply,
-    Restore, RoundId, RowWrite, Seat, State,
+    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, MemberNumber,
+    Rejection, Reply, Restore, RoundId, RowWrite, Seat, State,
 };
+
+pub mod recovery;
+pub mod report;
+
+use report::{Finding, RestoreReport, Subject};
 
 /// The past of a restored cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -33,6 +40,12 @@ pub struct RestoreHistory {
     /// as joins.
     #[n(1)]
     pub returned: u32,
+    /// `None` once an admin has confirmed the restore, and after a restore below [`FeatureLevel::SIX`].
+    #[n(2)]
+    pub report: Option<RestoreReport>,
+    /// The members from this number on are not in the backup. `None` after a restore below [`FeatureLevel::SIX`].
+    #[n(3)]
+    pub first_new_member: Option<MemberNumber>,
 }
 
 impl State {
@@ -76,6 +89,10 @@ impl State {
         if self.members.get(&restore.founder.node).is_some_and(|member| !member.hot.queue_state.is_out()) {
             return Err(Rejection::WrongRole);
         }
+        let (backup_ms, mut findings) = (self.meta.stamp_ms, Vec::new());
+        if self.unconfirmed_restore().is_some() {
+            Finding::add(&mut findings, Subject::Restores, false, from.clone());
+        }
         let now_ms = self.resume_time(restore.now_ms, fx);
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
         let level_before = self.meta.level;
@@ -90,7 +107,10 @@ impl State {
             ancestors.push(before);
             let surplus = ancestors.len().saturating_sub(ANCESTORS);
             ancestors.drain(..surplus);
-            self.meta.restored = Some(RestoreHistory { ancestors, returned: 0 });
+            let report = RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings };
+            let (report, first_new_member) =
+                (restore.level >= FeatureLevel::SIX).then_some((report, self.meta.next_number)).unzip();
+            self.meta.restored = Some(RestoreHistory { ancestors, returned: 0, report, first_new_member });
             self.validators.earlier_sets(before)
         } else {
             None

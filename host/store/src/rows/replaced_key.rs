@@ -30,7 +30,7 @@ pub(crate) struct Replacement {
     /// The last round of the old key.
     #[n(2)]
     pub(crate) round: RoundId,
-    /// Log index of that round's settlement.
+    /// Log index of that round's settlement, or of the step of a restore.
     #[n(3)]
     pub(crate) index: LogIndex,
 }
@@ -65,6 +65,9 @@ pub(crate) fn among(writes: &[RowWrite]) -> BTreeMap<usize, Replacement> {
     for (at, write) in writes.iter().enumerate().rev() {
         if let RowWrite::Round(record) = write {
             settlement = Some((record.round, record.index));
+        } else if let RowWrite::Meta(meta) = write {
+            // A restore replaces keys without a settlement.
+            settlement = Some((meta.settled, meta.applied));
         } else if let RowWrite::Profile(old, None) = write
             && let Some((new, (round, index))) = successors.remove(old).zip(settlement)
         {

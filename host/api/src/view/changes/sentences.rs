@@ -70,6 +70,7 @@ impl Sentence {
             S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
             S::TimeConfirmed => cluster("time", "confirmed the cluster's time".into()),
             S::FeatureLevel => cluster("feature_level", format!("raised the feature level from {from} to {to}")),
+            S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),
             S::Restore => cluster("restore", format!("restored the cluster {from} from a backup, as {to}")),
         }
     }

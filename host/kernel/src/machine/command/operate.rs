@@ -15,6 +15,7 @@ use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
 use crate::supers::permits::{Applicant, TrustedRole};
+use crate::supers::restore::recovery::Recovery;
 use crate::{Digest, FeatureLevel, Genesis, NodeId, Points, RoundId};
 
 /// How an operator's request was authorized.
@@ -389,6 +390,13 @@ pub enum Operation {
         #[n(1)]
         rows: Vec<(u32, PayoutRow)>,
     },
+    /// Accepts the losses of a restore, so that payouts can be closed again. From feature level 6 on.
+    #[n(104)]
+    ConfirmRestore,
+    /// Applies a decision again that followed the restored backup. The restoring node applies it before the log exists; it
+    /// is never proposed. From feature level 6 on.
+    #[n(105)]
+    Recover(#[n(0)] Box<Recovery>),
 }
 
 /// One line of a compensation.

@@ -163,6 +163,8 @@ pub enum ChangeSubject {
     FeatureLevel,
     #[n(31)]
     Restore,
+    #[n(230)]
+    RestoreConfirmed,
 }
 
 /// What happened to a policy of a slot.
@@ -229,6 +231,7 @@ impl fmt::Display for ChangeSubject {
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),
+            Self::RestoreConfirmed => f.write_str("restore confirmed"),
             Self::Restore => f.write_str("cluster restored from a backup"),
         }
     }

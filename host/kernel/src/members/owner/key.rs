@@ -13,8 +13,9 @@ use minicbor::{Decode, Encode};
 
 use super::{OwnerChange, RequestSequence};
 use crate::base::limits::{FORMER_KEYS, KEY_REPLACEMENTS_DAY, KEY_REPLACEMENTS_ROUND, SIGNED_EXPIRY_MS};
-use crate::members::Member;
 use crate::members::admission::KeyStatus;
+use crate::members::remove::MIN_ROUNDS_ABSENT;
+use crate::members::{Hot, Member};
 use crate::points::ledger::Account;
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Effects, LedgerLine, LineKind, NodeId, Outcome, Points, Rejection,
@@ -96,11 +97,16 @@ impl State {
 
     /// The last of a key's successors, or else the key itself.
     pub fn latest_key(&self, key: &NodeId) -> NodeId {
-        let successor = |key: &NodeId| {
+        self.key_chain(key).last().unwrap_or(*key)
+    }
+
+    /// A key and its successors.
+    pub(crate) fn key_chain(&self, key: &NodeId) -> impl Iterator<Item = NodeId> + use<'_> {
+        let successor = move |key: &NodeId| {
             if let Some(KeyStatus::Replaced { by, .. }) = self.key_status(key) { Some(*by) } else { None }
         };
         // A replaced key cannot be a new key, so the chain has no cycle. The limit only guards against a damaged state.
-        core::iter::successors(Some(*key), successor).take(self.wallets.len() + 1).last().unwrap_or(*key)
+        core::iter::successors(Some(*key), successor).take(self.wallets.len() + 1)
     }
 
     /// Whether a key becomes that of a member at the next settlement.
@@ -116,11 +122,41 @@ impl State {
         })
     }
 
-    fn is_free_key(&self, key: &NodeId) -> bool {
-        !self.members.contains_key(key)
-            && self.check_key(key).is_ok()
-            && !self.is_retired(key)
-            && self.trusted_nodes().all(|(other, ..)| other != *key)
+    pub(crate) fn is_free_key(&self, key: &NodeId) -> bool {
+        !self.members.contains_key(key) && self.is_usable_key(key)
+    }
+
+    fn is_usable_key(&self, key: &NodeId) -> bool {
+        self.check_key(key).is_ok() && !self.is_retired(key) && self.trusted_nodes().all(|(other, ..)| other != *key)
+    }
+
+    /// Whether `new` may be the node of `old`, which has joined as a second member because a restore undid the replacement.
+    fn is_duplicate(&self, old: &NodeId, new: &NodeId) -> bool {
+        let first = self.meta.restored.as_ref().and_then(|restored| restored.first_new_member);
+        let (Some(first), Some(member), Some(duplicate)) = (first, self.members.get(old), self.members.get(new)) else {
+            return false;
+        };
+        member.profile.number < first
+            && duplicate.profile.number >= first
+            && duplicate.owner_key().is_none_or(|owner| Some(owner) == member.owner_key())
+            && self.next_key(new).is_none()
+            && self.is_usable_key(new)
+    }
+
+    /// Removes a duplicate once no settlement can name it any more. Its points go to the member that gets its key.
+    fn remove_duplicate(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+        let settled = self.meta.settled;
+        let is_gone = |hot: &Hot| hot.queue_state.is_out() && settled.since(hot.left_at) >= MIN_ROUNDS_ABSENT;
+        let Some(duplicate) = self.members.get_mut(&new).filter(|duplicate| is_gone(&duplicate.hot)) else { return };
+        let points = core::mem::take(&mut duplicate.hot.earned);
+        if let Some(member) = self.members.get_mut(&old) {
+            member.hot.earned = member.hot.earned.plus(points);
+            fx.store_hot(member.profile.number);
+        }
+        let (from, to) = (Account::Earned(new), Account::Earned(old));
+        let line = self.ledger_line(LineKind::Transfer, from, to, points, self.meta.stamp_ms);
+        fx.add_line(LedgerLine { reason: "the node had joined twice after a restore".into(), ..line });
+        self.forget_member(new, fx);
     }
 
     pub(super) fn check_key_replacement(
@@ -135,7 +171,8 @@ impl State {
         if let Some(next) = self.next_key(node) {
             return Err(Rejection::Key(KeyError::Replacing(next)));
         }
-        if *new_key == owner || !self.is_free_key(new_key) || self.is_next_key(new_key) {
+        let is_available = self.is_free_key(new_key) || self.is_duplicate(node, new_key);
+        if *new_key == owner || !is_available || self.is_next_key(new_key) {
             return Err(Rejection::Key(KeyError::KeyInUse));
         }
         // A new key has a grace period, so replacing it again and again would excuse every absence.
@@ -147,7 +184,7 @@ impl State {
         if pending < KEY_REPLACEMENTS_ROUND { Ok(()) } else { Err(Rejection::SlowDown) }
     }
 
-    pub(super) fn set_owner(&mut self, node: NodeId, key: NodeId, fx: &mut Effects) {
+    pub(crate) fn set_owner(&mut self, node: NodeId, key: NodeId, fx: &mut Effects) {
         self.end_ownership(node, fx);
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.owner_key().is_none() {
@@ -169,13 +206,19 @@ impl State {
     pub(crate) fn replace_keys(&mut self, fx: &mut Effects) {
         for (old, new) in self.meta.key_replacements.take().unwrap_or_default() {
             // Since the request, an operator may have expelled either key, or given the new one a role.
-            if self.check_key(&old).is_ok() && self.is_free_key(&new) && !self.is_retired(&old) {
+            if self.check_key(&old).is_err() || self.is_retired(&old) {
+                continue;
+            }
+            if self.is_free_key(&new) {
                 self.replace_key(old, new, fx);
+            } else if self.is_duplicate(&old, &new) {
+                self.remove_duplicate(old, new, fx);
+                self.meta.key_replacements.get_or_insert_default().push((old, new));
             }
         }
     }
 
-    fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+    pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
         let Some(mut member) = self.members.remove(&old) else { return };
         let (time_ms, number) = (self.meta.stamp_ms, member.profile.number);
         let owner = member.profile.owner.get_or_insert_default();

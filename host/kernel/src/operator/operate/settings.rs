@@ -46,7 +46,7 @@ impl State {
     /// Changes settings. They apply from the second round after the last settled one on. A new range of accepted
     /// versions applies at once if it still contains all versions that are accepted. Otherwise it applies after the
     /// notice period of policies.
-    pub(super) fn change_settings(
+    pub(crate) fn change_settings(
         &mut self,
         changes: &[SettingChange],
         decision: Decision<'_>,

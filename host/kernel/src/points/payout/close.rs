@@ -158,6 +158,9 @@ impl State {
     }
 
     fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
+        if self.unconfirmed_restore().is_some() {
+            return Err(Rejection::Payout(PayoutError::UnconfirmedRestore));
+        }
         if self.payouts.len() >= PAYOUTS {
             return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
         }
@@ -264,14 +267,15 @@ impl State {
     pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, fx: &mut Effects) {
         let level = self.meta.level;
         for row in &rows {
-            let Some(member) = self.members.get_mut(&row.node) else { continue };
+            let node = self.latest_key(&row.node);
+            let Some(member) = self.members.get_mut(&node) else { continue };
             if member.store_claimed(level) {
-                fx.store_profile(row.node, member);
+                fx.store_profile(node, member);
             }
             member.hot.earned = member.hot.earned.minus(row.points);
             member.hot.claimed = member.hot.claimed.plus(row.points);
             fx.store_hot(member.profile.summary().number);
-            let from = Account::Earned(row.node);
+            let from = Account::Earned(node);
             let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.meta.stamp_ms);
             fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
         }

@@ -155,6 +155,7 @@ fn a_name_stays_closed_after_a_restart_and_a_restore() {
     let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: world.now_ms, level: FeatureLevel::NEWEST };
     world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     assert_eq!(close(&mut world, "march"), first);
+    world.operate("", Operation::ConfirmRestore).reply.unwrap();
     assert_eq!((close(&mut world, "april").0.paid.points, world.state.paid_points()), (Points(10), Points(30)));
 }
 

@@ -246,6 +246,7 @@ impl Year {
         self.world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
         self.world.apply(testing::start_term(self.world.term.0 + 1, node("super"), now_ms)).reply.unwrap();
         self.world.term.0 += 1;
+        self.world.operate("", Operation::ConfirmRestore).reply.unwrap();
         for at in 0..self.accounts.len() {
             self.join(at);
         }
