@@ -90,7 +90,7 @@ fn check_caveat(caveat: &Caveat) -> Result<(), Problem> {
     match caveat {
         // A restore takes points from the balances and from history alike, and a rewind only changes their dates.
         Caveat::Open | Caveat::Restored { .. } | Caveat::Rewound => Ok(()),
-        Caveat::DividedSum => Err(refusal(
+        Caveat::DividedSum | Caveat::DividedByOwner => Err(refusal(
             "history has only the total of the rounds around this time",
             "choose the end of a day in UTC, or a more recent time",
         )),
