@@ -155,15 +155,25 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
         tab.open(&site.api, "payouts");
         tab.click("button", "Close a payout…");
         tab.fill("[name=name]", "2027.01");
+        tab.fill("[name=price]", "2");
         tab.press("Enter", "\r");
     };
     close(tab);
     tab.see(".preview tr", "no payout address3");
+    tab.see(".preview .notice", "No decimals are given");
     tab.confirm(address, "the first month");
     tab.see("h1", "Payout 2027.01");
     tab.wait_for(&format!(
-        "document.querySelector('tbody').textContent.replaceAll(',', '') === 'f-3{address}{earned}'"
+        "document.querySelector('tbody').textContent.replaceAll(',', '') === 'f-3{address}{earned}{}'",
+        2 * earned
     ));
+    tab.click("button", "Return rows…");
+    tab.fill("[name=address]", address);
+    tab.press("Enter", "\r");
+    tab.confirm("at the same address again", "the transfer failed");
+    tab.see("td .badge", "returned");
+    tab.fill("[type=search]", "f-4");
+    tab.see(".card", "No row matches");
     close(tab);
     tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
     tab.click("dialog button", "Cancel");

@@ -1,25 +1,47 @@
-// What the screens of payouts share, and the action that closes one.
+// What the screens of payouts share, and the actions that close and return one.
 
 import { html } from "../vendor/preact.js";
 import { Problem, send } from "../lib/api.js";
 import { count, nodeName, number, time } from "../lib/format.js";
-import { Notice, code } from "./basics.js";
+import { ZONES } from "../lib/periods.js";
+import { Facts, code, withCode } from "./basics.js";
 import { ExactField } from "./fields.js";
 import { Table } from "./table.js";
 
 const GROUPS = {
   paid: "Are paid",
+  later: "Keep their points: earned after the cut-off",
   without_address: "Keep their points: no payout address",
   below_minimum: "Keep their points: below the minimum",
   withheld: "Keep their points: expelled",
 };
 
-export const RowTable = ({
-  rows,
-  showNode = nodeName,
-  none,
-}) => html`<${Table} rows=${rows} none=${none} rowKey=${(row) => row.node}
-  columns=${{ Node: showNode, Address: (row) => code(row.address), Points: (row) => number(row.points) }} numbers=${["Points"]} />`;
+/** Amounts stay the API's strings, because a number would lose digits. */
+export const priceOf = ({ rate, budget }) => (rate ? `${rate} per point` : budget && `budget of ${budget}`);
+export const cutOffOf = ({ until_ms: ms }) =>
+  ms == null ? null : `${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+const describeShare = ({ members, points }) => `${count(points, "point")} of ${count(members, "member")}`;
+
+function addressOf({ address, address_change: change, returned }) {
+  const mark = (text) => html` <span class="badge warn">${text}</span>`;
+  if (!change) return html`${code(address)}${returned && mark("returned")}`;
+  if (!change.previous) return html`${code(address)}${mark("not in the last payout")}`;
+  return html`${code(address)}${mark("changed")}<p class="muted">before: ${code(change.previous)}</p>`;
+}
+
+export function RowTable({ rows, showNode = nodeName, ...table }) {
+  const columns = { Node: showNode, Address: addressOf, Points: (row) => number(row.points) };
+  if (rows[0]?.amount) columns.Amount = (row) => row.amount;
+  return html`<${Table} rows=${rows} rowKey=${(row) => row.node} columns=${columns} numbers=${["Points", "Amount"]} ...${table} />`;
+}
+
+const warningsOf = ({ warnings }) =>
+  warnings.map(({ text }) => html`<div class="notice warn"><div>${withCode(text)}</div></div>`);
+
+/** The first rows of `total`, under a heading. */
+const someRows = (title, rows, total) =>
+  total > 0 &&
+  html`<h3>${title}${rows.length < total && `: ${rows.length} of ${number(total)}`}</h3><${RowTable} rows=${rows} />`;
 
 function Preview({ preview }) {
   const columns = {
@@ -27,14 +49,28 @@ function Preview({ preview }) {
     Number: (group) => number(preview[group].members),
     Points: (group) => number(preview[group].points),
   };
-  const { paid, largest_rows: rows } = preview;
+  const { paid, changed_addresses: changed } = preview;
+  const terms = { "Earned before": cutOffOf(preview), Price: priceOf(preview), "Amount in all": preview.amount };
   return html`
-    ${paid.members === 0 && html`<${Notice} tone="warn" title="Nobody would be paid, and the name could not be used again" />`}
-    <p>This moves the earned points out permanently. Points that members earn or claim until you confirm change these figures.</p>
+    ${warningsOf(preview)}
+    <p>This moves the earned points out, and uses up the name.
+      ${preview.until_ms == null && " Rounds and claims until you confirm change these figures."}</p>
+    <${Facts} of=${terms} />
     <${Table} rows=${Object.keys(GROUPS).filter((group) => group === "paid" || preview[group].members > 0)} columns=${columns}
       numbers=${["Number", "Points"]} />
-    ${rows.length < paid.members && html`<h3>The ${rows.length} largest rows</h3>`}
-    <${RowTable} rows=${rows} />`;
+    ${someRows("Addresses that differ from the last payout", preview.changed_rows, changed)}
+    ${someRows("Largest rows", preview.largest_rows, paid.members)}`;
+}
+
+/** Empty fields are left out, so that the node applies its defaults and its checks. */
+function readTerms({ name, until, tz, price, basis, decimals, minimum }) {
+  return {
+    name: name.trim(),
+    minimum: Number(minimum),
+    ...(until.trim() && { until: until.trim(), tz }),
+    ...(price.trim() && { [basis]: price.trim() }),
+    ...(decimals && { decimals: Number(decimals) }),
+  };
 }
 
 export const closePayout = {
@@ -44,9 +80,20 @@ export const closePayout = {
   isHarmful: true,
   fields: html`
     <${ExactField} label="Name, such as 2027-01" name="name" required />
-    <label>Minimum: members with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
+    <div class="field-row">
+      <${ExactField} label="Pay through this month or day; empty for all points" name="until" placeholder="YYYY-MM" />
+      <select name="tz" aria-label="Time zone">${ZONES.map((zone) => html`<option defaultSelected=${zone === "UTC"}>${zone}</option>`)}</select>
+    </div>
+    <div class="field-row">
+      <${ExactField} label="Price, such as 0.002; empty for none" name="price" inputmode="decimal" />
+      <select name="basis" aria-label="Kind of price">
+        <option value="rate">per point</option><option value="budget">for all points (a budget)</option>
+      </select>
+    </div>
+    <label>Decimals of the currency, such as 2 for euros or 18 for ether<input name="decimals" type="number" min="0" max="30" /></label>
+    <label>Minimum: the members of an address with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
   async preview(values) {
-    const body = { name: values.name.trim(), minimum: Number(values.minimum) };
+    const body = readTerms(values);
     const { payout, preview } = await send("POST", "v1/payouts", { ...body, dry_run: true });
     if (payout) {
       throw new Problem({
@@ -58,10 +105,36 @@ export const closePayout = {
       effect: html`<${Preview} preview=${preview} />`,
       // The name makes a repetition harmless, so this needs no idempotency key.
       async apply(reason) {
-        const { payout, repeated } = await send("POST", "v1/payouts", { ...body, reason });
+        const confirmed = { ...body, reason, preview_digest: preview.preview_digest ?? undefined };
+        const { payout, repeated } = await send("POST", "v1/payouts", confirmed);
         location.hash = `#/payouts/${payout.name}`;
         return `The payout ${payout.name} ${repeated ? "was already" : "is"} closed, with ${count(payout.points, "point")} for ${count(payout.rows, "member")}.`;
       },
     };
   },
 };
+
+export const returnRows = (name) => ({
+  label: "Return rows",
+  title: `Return rows of the payout ${name}`,
+  needs: "admin",
+  isHarmful: true,
+  fields: html`<${ExactField} label="The address whose transfer failed; empty for the whole payout" name="address" />`,
+  async preview(values) {
+    const address = values.address.trim() || undefined;
+    const post = (body) => send("POST", `v1/payouts/${name}/returns`, { address, ...body });
+    const preview = await post({ dry_run: true });
+    if (preview.returned.members === 0) throw new Problem({ detail: "These rows are returned already" });
+    return {
+      effect: html`
+        ${warningsOf(preview)}
+        <p>This moves ${describeShare(preview.returned)} back, and a later payout pays them. Return only what you have not transferred.</p>
+        ${someRows("Largest rows", preview.largest_rows, preview.returned.members)}`,
+      // No row is returned twice, so this needs no idempotency key.
+      async apply(reason) {
+        const { returned } = await post({ reason });
+        return returned.members > 0 ? `Returned ${describeShare(returned)}.` : "These rows were returned already.";
+      },
+    };
+  },
+});

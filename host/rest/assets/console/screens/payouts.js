@@ -1,19 +1,21 @@
 // The payouts that have been closed.
 
 import { html } from "../vendor/preact.js";
-import { number, time } from "../lib/format.js";
+import { NONE, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Page, code } from "../parts/basics.js";
 import { actionButton } from "../parts/dialog.js";
-import { closePayout } from "../parts/payout.js";
+import { closePayout, cutOffOf, priceOf } from "../parts/payout.js";
 import { History } from "../parts/table.js";
 
 const COLUMNS = {
   Name: ({ name }) => html`<a href="#/payouts/${name}">${name}</a>`,
   Closed: (payout) => time(payout.time_ms),
-  Minimum: (payout) => number(payout.minimum),
+  "Earned before": (payout) => cutOffOf(payout) ?? NONE,
+  Price: (payout) => priceOf(payout) ?? NONE,
   Members: (payout) => number(payout.rows),
   Points: (payout) => number(payout.points),
+  Returned: ({ returned }) => number(returned.points || null),
 };
 const FOR_OWNERS = {
   "Get paid": html`${code("pingward owner payout-address ADDRESS --config node.toml")}
@@ -25,8 +27,8 @@ export default function Payouts() {
   const total = useResource("v1/payouts?limit=1").data?.total_points;
   const about = "A payout moves earned points out, and stores who gets them. pingward sends no money.";
   return html`<${Page} title="Payouts" about=${about} actions=${actionButton(closePayout, "primary")}>
-    <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points in all</span>`}>
-      <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Minimum", "Members", "Points"]}
+    <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points paid in all</span>`}>
+      <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Members", "Points", "Returned"]}
         rowKey=${(payout) => payout.number} none="No payout has been closed yet." />
     <//>
     <${Card} title="For owners"><${Facts} of=${FOR_OWNERS} /><//>
