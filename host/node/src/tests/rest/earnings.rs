@@ -12,7 +12,7 @@ const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Two followers, with a round 20 minutes after each hour of three days in UTC. Returns the dates of those days.
-async fn three_days(level: FeatureLevel) -> (Rig, [String; 3]) {
+pub async fn three_days(level: FeatureLevel) -> (Rig, [String; 3]) {
     let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
     rig.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: rig.group.now_ms() })).await;

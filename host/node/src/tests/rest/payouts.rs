@@ -1,10 +1,13 @@
-//! Closing a payout, and reading its rows.
+//! Closing a payout, reading its rows, and returning them.
 
-use api::payload::PayoutAddressPayload;
+use api::payload::{ClaimPayload, PayoutAddressPayload};
+use api::text::format_utc;
 use axum::http::StatusCode;
+use kernel::FeatureLevel;
 use serde_json::{Value, json};
 
-use super::rig::{Answer, Rig, id};
+use super::earnings::three_days;
+use super::rig::{Answer, Rig, column, id};
 
 /// Followers 1 to 4 have earned 20, 20, 10 and 20 points. The last has no address.
 async fn rig() -> Rig {
@@ -14,9 +17,22 @@ async fn rig() -> Rig {
     rig.settle(&[]).await;
     rig.settle(&[3]).await;
     for (node, address) in [(1, "DE02 1203"), (2, "=1+1,\"x"), (3, "DE02 1203")] {
-        rig.send::<PayoutAddressPayload>(&[node], json!({ "sequence": 1, "address": address })).await.ok();
+        set_address(&rig, node, 1, address).await;
     }
     rig
+}
+
+async fn set_address(rig: &Rig, node: u8, sequence: u64, address: &str) {
+    rig.send::<PayoutAddressPayload>(&[node], json!({ "sequence": sequence, "address": address })).await.ok();
+}
+
+async fn preview(rig: &Rig, mut body: Value) -> Value {
+    body["dry_run"] = json!(true);
+    close(rig, body).await.ok()["preview"].take()
+}
+
+fn share(members: u64, points: i64) -> Value {
+    json!({ "members": members, "points": points })
 }
 
 async fn close(rig: &Rig, body: Value) -> Answer {
@@ -26,10 +42,10 @@ async fn close(rig: &Rig, body: Value) -> Answer {
 #[tokio::test]
 async fn a_payout_is_previewed_and_closed_only_once() {
     let mut rig = rig().await;
+    set_address(&rig, 3, 2, "DE03").await;
     let before = rig.fingerprint();
     let answer = close(&rig, json!({ "name": "Jan", "minimum": 15, "dry_run": true })).await.ok();
     let preview = &answer["preview"];
-    let share = |members, points| json!({ "members": members, "points": points });
     assert_eq!(json!([answer["repeated"], answer["payout"], preview["paid"]]), json!([false, null, share(2, 40)]));
     assert_eq!([&preview["without_address"], &preview["below_minimum"]], [&share(1, 20), &share(1, 10)]);
     assert_eq!(rig.fingerprint(), before);
@@ -103,6 +119,17 @@ async fn an_invalid_payout_is_refused_also_in_a_preview() {
         (json!({ "name": "x".repeat(65) }), "name"),
         (json!({ "name": "a", "minimum": -1 }), "minimum"),
         (json!({ "name": "a", "minimum": i64::MAX }), "minimum"),
+        (json!({ "name": "a", "rate": "1,5" }), "rate"),
+        (json!({ "name": "a", "rate": "0" }), "rate"),
+        (json!({ "name": "a", "rate": "1", "budget": "1" }), "budget"),
+        (json!({ "name": "a", "budget": "0.001", "decimals": 2 }), "budget"),
+        (json!({ "name": "a", "budget": "1", "decimals": 31 }), "decimals"),
+        (json!({ "name": "a", "decimals": 2 }), "decimals"),
+        (json!({ "name": "a", "until": "January" }), "until"),
+        (json!({ "name": "a", "until": "2999-01" }), "until"),
+        (json!({ "name": "a", "until": "2020-01", "tz": "Mars" }), "tz"),
+        (json!({ "name": "a", "tz": "UTC" }), "tz"),
+        (json!({ "name": "a", "preview_digest": "abc" }), "preview_digest"),
         (json!({ "name": "a", "reason": "a\u{1b}[31m" }), "reason"),
     ] {
         for dry_run in [true, false] {
@@ -111,5 +138,128 @@ async fn an_invalid_payout_is_refused_also_in_a_preview() {
             assert!(answer.status.is_client_error() && answer.text.contains(field), "{body}: {}", answer.text);
         }
     }
-    assert_eq!(rig.read("/v1/payouts").await, json!({ "payouts": [], "total_points": 0 }));
+    assert_eq!(rig.read("/v1/payouts").await, json!({ "payouts": [], "total_points": 0, "makes_payouts": false }));
+}
+
+#[tokio::test]
+async fn a_late_close_pays_what_earnings_reports_for_its_period() {
+    let (rig, [first, second, last]) = three_days(FeatureLevel::NEWEST).await;
+    set_address(&rig, 1, 1, "one").await;
+    set_address(&rig, 2, 1, "two").await;
+    // Neither a later compensation nor a claim may move points into the period.
+    let lines = json!({ "reason": "outage", "lines": [{ "node": id(1), "points": 7, "round": 1 }] });
+    rig.operate("POST", "/v1/compensations", &lines).await.ok();
+    rig.send::<ClaimPayload>(&[2], json!({ "sequence": 2, "amount": 5 })).await.ok();
+    let terms = |name, day| json!({ "name": name, "until": day, "tz": "Asia/Kolkata", "rate": "0.015", "decimals": 2 });
+    let shown = preview(&rig, terms("a", &first)).await;
+    assert_eq!(
+        json!([shown["paid"], shown["later"], shown["amount"]]),
+        json!([share(2, 375), share(2, 1_067), "5.62"])
+    );
+
+    for (name, day, points, amounts) in [("a", &first, 190, ["2.85", "2.77"]), ("b", &second, 240, ["3.6", "3.6"])] {
+        let payout = close(&rig, terms(name, day)).await.ok()["payout"].take();
+        let earnings = rig.read(&format!("/v1/earnings?keys=follower-1&tz=Asia/Kolkata&from={day}&to={day}")).await;
+        let rows = rig.read(&format!("/v1/payouts/{name}/rows?sort=name")).await["rows"].take();
+        assert_eq!([&rows[0]["points"], &earnings["total"]["points"]], [points, points]);
+        assert_eq!(column(&rows, "amount"), json!(amounts));
+        assert_eq!(format_utc(payout["until_ms"].as_u64().unwrap()), format!("{day} 18:30:00Z"));
+        assert_eq!(json!([payout["rate"], payout["budget"], payout["decimals"]]), json!(["0.015", null, 2]));
+    }
+    assert_eq!(close(&rig, terms("a", &first)).await.ok()["repeated"], true);
+    for (until, why) in [(&first, "the payout b has paid"), (&last, "has not ended")] {
+        let refused = close(&rig, json!({ "name": "c", "until": until })).await;
+        assert!(refused.code() == "bad_cut_off" && refused.text.contains(why), "{}", refused.text);
+    }
+    // A payout that is returned as a whole frees its period, and its points keep their age.
+    rig.operate("POST", "/v1/payouts/b/returns", &json!({})).await.ok();
+    assert_eq!(preview(&rig, terms("c", &second)).await["paid"], share(2, 480));
+}
+
+#[tokio::test]
+async fn a_close_is_refused_if_more_than_rounds_came_after_its_preview() {
+    let mut rig = rig().await;
+    close(&rig, json!({ "name": "a" })).await.ok();
+    rig.settle(&[]).await;
+    let confirmed = async |rig: &Rig| json!({ "name": "b", "preview_digest": preview(rig, json!({ "name": "b" })).await["preview_digest"] });
+    let body = confirmed(&rig).await;
+    set_address(&rig, 2, 2, "changed").await;
+    assert_eq!(close(&rig, body).await.code(), "changed");
+    let body = confirmed(&rig).await;
+    let lines = json!({ "reason": "outage", "lines": [{ "node": id(1), "points": 1_000, "round": 1 }] });
+    rig.operate("POST", "/v1/compensations", &lines).await.ok();
+    assert_eq!(close(&rig, body).await.code(), "changed");
+
+    set_address(&rig, 4, 1, "new").await;
+    let shown = preview(&rig, json!({ "name": "b" })).await;
+    assert_eq!(column(&shown["changed_rows"], "address"), json!(["changed", "new"]));
+    let changes = column(&shown["changed_rows"], "address_change");
+    assert_eq!(changes, json!([{ "previous": "=1+1,\"x" }, { "previous": null }]));
+    let body = confirmed(&rig).await;
+    rig.settle(&[]).await;
+    assert_eq!(close(&rig, body).await.status, StatusCode::CREATED);
+}
+
+#[tokio::test]
+async fn a_preview_warns_of_likely_mistakes() {
+    let rig = rig().await;
+    let warnings = async |body| column(&preview(&rig, body).await["warnings"], "code");
+    assert_eq!(warnings(json!({ "name": "a", "rate": "0.1", "decimals": 2 })).await, json!([]));
+    let codes = json!(["price_not_kept", "no_decimals", "rounded_to_zero"]);
+    assert_eq!(warnings(json!({ "name": "a", "budget": "2" })).await, codes);
+    close(&rig, json!({ "name": "2020-01" })).await.ok();
+    assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));
+}
+
+#[tokio::test]
+async fn returned_rows_are_no_income_and_are_paid_once_by_the_next_payout() {
+    let rig = rig().await;
+    close(&rig, json!({ "name": "a", "budget": "100", "decimals": 2 })).await.ok();
+    let give_back = async |body: Value| rig.operate("POST", "/v1/payouts/a/returns", &body).await;
+    let before = rig.fingerprint();
+    let shown = give_back(json!({ "address": "DE02 1203", "dry_run": true })).await.ok();
+    assert_eq!(json!([shown["returned"], column(&shown["warnings"], "code")]), json!([share(2, 30), ["same_address"]]));
+    assert_eq!(give_back(json!({ "address": "DE02" })).await.code(), "not_in_payout");
+    assert_eq!(give_back(json!({ "address": "" })).await.code(), "bad_json");
+    assert_eq!(rig.operate("POST", "/v1/payouts/b/returns", &json!({})).await.code(), "unknown_payout");
+    assert_eq!(rig.fingerprint(), before);
+    for moved in [share(2, 30), share(0, 0)] {
+        let answer = give_back(json!({ "address": "DE02 1203" })).await.ok();
+        assert_eq!([&answer["returned"], &answer["payout"]["returned"]], [&moved, &share(2, 30)]);
+    }
+
+    let rows = rig.read("/v1/payouts/a/rows?sort=name").await;
+    assert_eq!(column(&rows["rows"], "returned"), json!([true, false, true]));
+    assert_eq!(rows["total"], json!({ "members": 1, "points": 20, "amount": "40" }));
+    let file = rig.get("/v1/payouts/a/rows?format=csv").await.text;
+    assert!(file.starts_with("node,name,address,points,amount,returned\n") && file.contains(",10,20,true\n"), "{file}");
+    assert_eq!(rig.read("/v1/payouts").await["total_points"], 20);
+    assert_eq!(rig.read("/v1/earnings?keys=follower-1").await["total"]["points"], 20);
+    assert_eq!(close(&rig, json!({ "name": "b" })).await.ok()["payout"]["points"], 30);
+    assert_eq!(rig.fingerprint().1, 0);
+}
+
+#[tokio::test]
+async fn rows_are_searched_and_sorted_by_name() {
+    let mut rig = Rig::new().await.with_followers(10).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    for (node, address) in [(1, "One"), (2, "two"), (10, "One")] {
+        set_address(&rig, node, 1, address).await;
+    }
+    close(&rig, json!({ "name": "a" })).await.ok();
+    for (query, nodes) in [
+        ("sort=name", &[1, 2, 10][..]),
+        ("sort=-name&search=oNE", &[10, 1]),
+        ("sort=name&limit=1&after=2", &[10]),
+        ("search=er-2", &[2]),
+        (&format!("search={}", &id(10)[..8]), &[10]),
+        ("search=three", &[]),
+    ] {
+        let found = column(&rig.read(&format!("/v1/payouts/a/rows?{query}")).await["rows"], "node");
+        assert_eq!(found, nodes.iter().map(|node| id(*node)).collect::<Value>(), "{query}");
+    }
+    for query in ["sort=points", "search=a&format=csv"] {
+        assert_eq!(rig.get(&format!("/v1/payouts/a/rows?{query}")).await.code(), "bad_query");
+    }
 }
