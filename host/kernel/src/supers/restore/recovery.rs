@@ -115,10 +115,10 @@ impl State {
         }
     }
 
-    /// The members of `later` that this state has under no key.
-    fn new_members(&self, later: &Self) -> Vec<NodeId> {
+    /// Those of these keys of `later` that are no members of this state, under any key.
+    fn new_keys<'a>(&self, later: &Self, keys: impl Iterator<Item = &'a NodeId>) -> Vec<NodeId> {
         let known: BTreeSet<NodeId> = self.members.keys().map(|key| later.latest_key(key)).collect();
-        later.members.keys().filter(|key| !known.contains(*key)).copied().collect()
+        keys.filter(|key| !known.contains(*key)).copied().collect()
     }
 
     fn changed_owners(&self, later: &Self) -> Vec<Recovery> {
@@ -128,13 +128,15 @@ impl State {
             let differs = (owner.map(|it| it.key), address) != (old_owner.map(|it| it.key), old_address);
             differs.then(|| Recovery::Owner(key, owner.cloned(), address.cloned()))
         };
-        self.members.keys().copied().chain(self.new_members(later)).filter_map(step).collect()
+        // A member may have come and gone since the backup.
+        let removed = later.wallets.keys().filter(|key| later.former_member(key).is_some());
+        self.members.keys().copied().chain(self.new_keys(later, later.members.keys().chain(removed))).filter_map(step).collect()
     }
 
     fn lost_changes(&self, later: &Self) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut lose = |subject, name: String| Finding::add(&mut findings, subject, false, name);
-        self.new_members(later).iter().for_each(|key| lose(Subject::Joins, key.to_string()));
+        self.new_keys(later, later.members.keys()).iter().for_each(|key| lose(Subject::Joins, key.to_string()));
         for key in self.members.keys().filter(|key| !self.is_retired(key) && later.is_retired(&later.latest_key(key))) {
             lose(Subject::Retirements, key.to_string());
         }
