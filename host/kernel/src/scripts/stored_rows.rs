@@ -17,7 +17,7 @@ use crate::records::validators::Validators;
 use crate::{ChangeLogEntry, Digest, LogIndex, MemberNumber, Meta, NodeId, RowWrite, State};
 
 /// The latest row of each key. Rows of history are left out.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct StoredRows {
     meta: Option<Box<Meta>>,
     profiles: BTreeMap<NodeId, Box<Profile>>,

@@ -25,7 +25,7 @@ use crate::{
 pub(crate) const START_MS: u64 = 1_000_000_000_000;
 
 /// A simulated cluster.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct World {
     pub state: State,
     pub stored_rows: StoredRows,

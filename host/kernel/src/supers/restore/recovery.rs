@@ -130,7 +130,12 @@ impl State {
         };
         // A member may have come and gone since the backup.
         let removed = later.wallets.keys().filter(|key| later.former_member(key).is_some());
-        self.members.keys().copied().chain(self.new_keys(later, later.members.keys().chain(removed))).filter_map(step).collect()
+        self.members
+            .keys()
+            .copied()
+            .chain(self.new_keys(later, later.members.keys().chain(removed)))
+            .filter_map(step)
+            .collect()
     }
 
     fn lost_changes(&self, later: &Self) -> Vec<Finding> {

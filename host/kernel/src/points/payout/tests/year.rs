@@ -1,5 +1,5 @@
 //! A seeded year of a network. The test keeps its own books, which know nothing about balances, and compares every payout and
-//! every day with them.
+//! every day with them. `PINGWARD_SEED` chooses another year.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,10 +32,13 @@ impl Account {
         id(self.key)
     }
 
+    fn income_before(&self, until_ms: u64) -> i64 {
+        self.income.iter().filter(|(ms, _)| *ms < until_ms).map(|(_, points)| points).sum()
+    }
+
     /// The points from before a time that are neither claimed nor paid.
     fn due(&self, until_ms: u64) -> i64 {
-        let income: i64 = self.income.iter().filter(|(ms, _)| *ms < until_ms).map(|(_, points)| points).sum();
-        (income - self.claimed - self.paid).max(0)
+        (self.income_before(until_ms) - self.claimed - self.paid).max(0)
     }
 }
 
@@ -173,7 +176,7 @@ impl Year {
                 ("expulsion", self.operate(Operation::Expel(node)))
             }
             32..35 => ("admission", self.admit(at)),
-            35 => ("retirement", at % 3 == 0 && self.request(at, RETIREMENT_TYPE, None, "")),
+            35 => ("retirement", at.is_multiple_of(3) && self.request(at, RETIREMENT_TYPE, None, "")),
             36 => ("removal", self.operate(Operation::RemoveAbsentMembers { days: 0 })),
             _ => ("return", self.return_transfer(at)),
         };
@@ -238,16 +241,25 @@ impl Year {
         }
     }
 
-    fn restore(&mut self) {
-        let genesis = self.new_key();
-        let founder = Super { node: node("super"), name: "s0".into(), address: "b:1".into() };
-        let now_ms = self.world.now_ms;
-        let restore = Restore { genesis: Genesis([genesis; 16]), founder, now_ms, level: FeatureLevel::NEWEST };
-        self.world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
-        self.world.apply(testing::start_term(self.world.term.0 + 1, node("super"), now_ms)).reply.unwrap();
+    /// Restores a backup, with the files of the supers. Claims and admissions since then are lost, and so is income, except
+    /// the part that payouts have paid.
+    fn restore(&mut self, (backup, before): (World, Vec<Account>)) {
+        let (later, genesis) = (core::mem::replace(&mut self.world, backup), self.new_key());
+        self.cases
+            .extend((later.state.payouts.len() > self.world.state.payouts.len()).then_some("paid after a backup"));
+        self.world.restore_backup(genesis, Some(&later));
         self.world.term.0 += 1;
-        self.world.operate("", Operation::ConfirmRestore).reply.unwrap();
+        self.world.apply(testing::start_term(self.world.term.0, node("new"), later.now_ms)).reply.unwrap();
+        assert!(self.operate(Operation::ConfirmRestore));
         for at in 0..self.accounts.len() {
+            let (account, before) = (&mut self.accounts[at], before.get(at).cloned().unwrap_or_default());
+            let earned = self.world.state.members.get(&account.node()).map_or(0, |member| member.hot.earned.0);
+            let issued_again = earned + account.paid + before.claimed - before.income_before(u64::MAX);
+            let lost = account.income_before(u64::MAX) - before.income_before(u64::MAX);
+            assert!((0..=lost).contains(&issued_again), "{issued_again} of {lost} points were issued again");
+            account.is_expelled |= before.is_expelled && before.key == account.key;
+            (account.income, account.claimed) = (before.income, before.claimed);
+            account.income.push((later.now_ms, issued_again));
             self.join(at);
         }
     }
@@ -277,7 +289,7 @@ impl Year {
         }
         assert_eq!(sheet.cumulative.amount, money.iter().map(|(cents, _)| cents).sum::<u128>());
         for (account, (cents, rows)) in self.accounts.iter().zip(money) {
-            let points = account.income.iter().map(|(_, points)| points).sum::<i64>() - account.claimed;
+            let points = account.income_before(u64::MAX) - account.claimed;
             assert!((4 * cents).abs_diff(5 * points as u128) <= 3 * rows, "{cents} cents for {points} points");
         }
     }
@@ -285,15 +297,18 @@ impl Year {
     fn run(&mut self) {
         let start_ms = self.world.now_ms;
         (0..5).for_each(|_| self.add_account());
-        let mut months = 0;
+        let (mut months, mut backup) = (0, None);
         for day in 1..=365 {
             (0..24).for_each(|_| self.settle());
             self.act();
             if day % 60 == 0 {
                 self.add_account();
             }
-            if day % 130 == 0 {
-                self.restore();
+            if day % 90 == 55 {
+                backup = Some((self.world.clone(), self.accounts.clone()));
+            }
+            if let Some(backup) = backup.take_if(|_| day % 90 == 0) {
+                self.restore(backup);
             }
             // A month is closed about ten days late, and sometimes after the next one has ended.
             if day >= 30 * (months + 1) && self.random.index(10) == 0 {
@@ -317,7 +332,8 @@ impl Year {
 
 #[test]
 fn in_a_year_every_point_is_paid_once_at_one_rate_or_claimed() {
-    let mut year = Year::new(1);
+    let seed = std::env::var("PINGWARD_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let mut year = Year::new(seed);
     year.run();
-    assert_eq!(year.cases.len(), 18, "some cases did not occur: {:?}", year.cases);
+    assert_eq!(year.cases.len(), 19, "some cases did not occur: {:?}", year.cases);
 }
