@@ -2,10 +2,12 @@
 
 mod own_node;
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::{env, io};
 
+use kernel::base::text::decode;
+use net::listen::certificate::tidy_pem;
 use own_node::AnyCertificate;
 use parking_lot::Mutex;
 use rustls::crypto::ring;
@@ -74,15 +76,29 @@ const fn is_untrusted(error: &Error) -> bool {
 
 /// Reads SSL_CERT_FILE and SSL_CERT_DIR, or else the system's authorities.
 fn load_authorities() -> Result<CertificateResult, Failure> {
-    // The library would read SSL_CERT_FILE without a limit.
-    let file = env::var_os("SSL_CERT_FILE").map(PathBuf::from).filter(|file| file.exists());
+    // The library would read SSL_CERT_FILE without a limit, and ignore its faults.
+    let file = env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty());
     let Some(file) = file else { return Ok(rustls_native_certs::load_native_certs()) };
-    let pem = config::input::read_bytes(&file, AUTHORITIES_BYTES)
-        .map_err(|error| read_failure(&error, "SSL_CERT_FILE", AUTHORITY_HINT).at(file.display().to_string()))?;
-    let mut found = CertificateResult::default();
-    found.certs.extend(CertificateDer::pem_slice_iter(&pem).flatten());
-    for folder in env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths) {
+    let folders: Vec<_> = env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths).collect();
+    let mut found = read_authorities(Path::new(&file))?;
+    for folder in folders {
         found.certs.extend(rustls_native_certs::load_certs_from_paths(None, Some(&folder)).certs);
+    }
+    Ok(found)
+}
+
+/// Reads a file like `rest.tls_cert`. One damaged certificate in a bundle does not spoil the others.
+fn read_authorities(file: &Path) -> Result<CertificateResult, Failure> {
+    const HINT: &str = "name a PEM file with the line BEGIN CERTIFICATE, or unset SSL_CERT_FILE";
+    let located = |failure: Failure| failure.at(file.display().to_string());
+    let bytes = config::input::read_bytes(file, AUTHORITIES_BYTES)
+        .map_err(|error| located(read_failure(&error, "SSL_CERT_FILE", HINT)))?;
+    // The comments of a bundle may have any encoding.
+    let pem = tidy_pem(&decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)));
+    let mut found = CertificateResult::default();
+    found.certs.extend(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
+    if found.certs.is_empty() {
+        return Err(located(Failure::new("SSL_CERT_FILE has no complete certificate", HINT)));
     }
     Ok(found)
 }

@@ -165,14 +165,19 @@ impl ServedCertificate {
     }
 }
 
-/// Reads a PEM file as editors save it, and without the indentation that a copy from a page or from YAML has.
+/// Reads a PEM file as editors save it.
 fn read_pem(path: &Path) -> Result<Zeroizing<String>, FileFault> {
     let bytes = Zeroizing::new(config::input::read_bytes(path, FILE_BYTES).map_err(FileFault::Unreadable)?);
     let text = Zeroizing::new(decode(&bytes).map_err(|_| FileFault::NotText)?.into_owned());
+    Ok(tidy_pem(&text))
+}
+
+/// Removes the indentation that a copy from a page or from YAML has, and the traces of joined files.
+pub fn tidy_pem(text: &str) -> Zeroizing<String> {
     let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()).collect();
     let joined = Zeroizing::new(lines.join("\n"));
     // `cat` glues two files together if the first has no line end.
-    Ok(Zeroizing::new(joined.replace("----------BEGIN", "-----\n-----BEGIN")))
+    Zeroizing::new(joined.replace("----------BEGIN", "-----\n-----BEGIN"))
 }
 
 fn read_chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileFault> {

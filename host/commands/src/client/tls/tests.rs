@@ -50,7 +50,7 @@ async fn get_over_tls(
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("authority.pem");
     std::fs::write(&file, trusted.pem()).unwrap();
-    let tls = Tls::trusting(rustls_native_certs::load_certs_from_paths(Some(&file), None)).unwrap();
+    let tls = Tls::trusting(read_authorities(&file).unwrap()).unwrap();
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
     let (request, answer) = tokio::join!(server, api.get("/v1/status"));
     let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
@@ -126,4 +126,28 @@ fn a_machine_without_authorities_gets_a_hint() {
     let failure = Tls::trusting(missing).unwrap_err();
     assert!(failure.message.contains("/nowhere/ca.pem"), "{failure}");
     assert!(failure.hint.unwrap().contains("ca-certificates"));
+}
+
+#[test]
+fn authorities_are_read_as_editors_save_them_or_refused_with_the_cause() {
+    let (dir, authority) = (tempfile::tempdir().unwrap(), authority("ours"));
+    let (file, pem) = (dir.path().join("authority.pem"), authority.pem());
+    let missing = read_authorities(&file).unwrap_err();
+    assert!(missing.message.starts_with("SSL_CERT_FILE cannot be read"), "{missing}");
+    assert_eq!(missing.location, Some(file.display().to_string()));
+    let read = |bytes: &[u8]| {
+        std::fs::write(&file, bytes).unwrap();
+        read_authorities(&file).map(|found| found.certs).map_err(|failure| failure.message)
+    };
+    for bytes in [
+        format!("\u{feff}{pem}").into_bytes(),
+        format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        format!("    {}", pem.replace('\n', "\r\n    ")).into_bytes(),
+        [b"# M\xfcller\n".as_slice(), pem.as_bytes()].concat(),
+    ] {
+        assert_eq!(read(&bytes), Ok(vec![authority.der().clone()]));
+    }
+    for bytes in [b"".as_slice(), &pem.as_bytes()[..100], authority.der().as_ref()] {
+        assert_eq!(read(bytes), Err("SSL_CERT_FILE has no complete certificate".into()));
+    }
 }
