@@ -33,6 +33,9 @@ pub struct Directory {
     /// Earlier incarnations of a cluster that was restored from a backup, as `id#genesis`, latest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ancestors: Vec<String>,
+    /// Whether only members and validators get records; absent if every key does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closed: bool,
 }
 
 /// A super.
@@ -161,6 +164,7 @@ impl Directory {
                     .collect(),
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
+            closed: state.is_closed(),
         }
     }
 

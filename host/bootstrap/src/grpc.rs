@@ -59,4 +59,8 @@ impl pb::intake_server::Intake for DirectoryService {
     ) -> Result<Response<Self::SignStream>, Status> {
         Err(Status::unimplemented("a bootstrap node has no validators"))
     }
+
+    async fn readers(&self, _: Request<pb::ReadersRequest>) -> Result<Response<pb::ReadersAnswer>, Status> {
+        Err(Status::unimplemented("a bootstrap node knows no members"))
+    }
 }

@@ -23,6 +23,13 @@ pub enum CallError {
     Malformed(#[from] Malformed),
 }
 
+impl CallError {
+    /// Whether the other node does not serve this node's key.
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Self::Status(status) if status.code() == tonic::Code::PermissionDenied)
+    }
+}
+
 fn with_cause(error: &DialError) -> String {
     error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }

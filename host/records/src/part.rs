@@ -19,7 +19,7 @@ use crate::feed::SealedFeed;
 use crate::metrics::RecordFigures;
 use crate::record_keys::RecordKeys;
 use crate::submit::Ingress;
-use crate::sync::RecordSync;
+use crate::sync::{REFUSAL, RecordSync};
 
 /// The parts of a node that accepts records and stores sealed ones. Parts that need the cluster's genesis are `None`
 /// until it is known.
@@ -106,5 +106,6 @@ fn records_status(part: &RecordsPart) -> RecordsStatus {
         complete_to: figures.as_ref().map(|figures| figures.complete_to.0),
         set_version: part.directory.borrow().as_ref().map(|directory| directory.validators.version),
         records_failure: part.failure(),
+        records_refusal: part.sync.borrow().as_ref().filter(|sync| *sync.is_refused.borrow()).map(|_| REFUSAL.into()),
     }
 }

@@ -40,6 +40,9 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_BATCHES_PER_WRITE: usize = 16;
 /// Timeout for a single record, in addition to the requested wait.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Why the validators send no records, and what to do.
+pub(crate) const REFUSAL: &str =
+    "the network is closed, and this node is neither a member nor a validator; ask an operator to admit or add it";
 
 /// Streams sealed batches, or fetches single records.
 #[derive(Clone)]
@@ -60,6 +63,8 @@ pub struct RecordSync {
     pub streams_all: bool,
     /// Until when this node is known to have all sealed batches, in the cluster's time, ms since 1970; 0 = unknown.
     pub complete_until_ms: Arc<AtomicU64>,
+    /// Whether a validator has refused this node's key, and none has accepted it since.
+    pub is_refused: watch::Sender<bool>,
 }
 
 /// Why a single record could not be fetched.
@@ -167,6 +172,10 @@ impl RecordSync {
                     continue;
                 }
                 StreamEnd::NoBatches(why) => {
+                    let is_denied = matches!(&why, StreamError::Call(error) if error.is_denied());
+                    if is_denied && !self.is_refused.send_replace(true) {
+                        tracing::warn!(validator = %to, why = REFUSAL, "validator refuses to send records");
+                    }
                     tracing::debug!(validator = %to, why = why.to_string(), "stream of sealed records ended");
                     failures += 1;
                 }
@@ -216,6 +225,7 @@ impl RecordSync {
             Ok(answer) => answer.into_inner(),
             Err(status) => return StreamEnd::NoBatches(CallError::Status(status).into()),
         };
+        self.is_refused.send_replace(false);
         let (mut has_new, mut is_first_write) = (false, true);
         loop {
             let part = match timeout(STREAM_TIMEOUT, parts.message()).await {

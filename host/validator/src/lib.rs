@@ -10,6 +10,7 @@
 
 pub mod metrics;
 mod part;
+pub mod readers;
 pub mod record_server;
 pub mod signer;
 mod start;

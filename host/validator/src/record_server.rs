@@ -23,6 +23,7 @@ use wire::pb;
 use wire::pb::keeper_server::Keeper;
 use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
 
+use super::readers::Readers;
 use super::signer::Signer;
 
 /// Maximum number of messages that wait for one client.
@@ -41,6 +42,7 @@ pub type KeeperServer = pb::keeper_server::KeeperServer<RecordServer>;
 pub struct RecordServer {
     cluster: ClusterId,
     signer: Signer,
+    readers: Readers,
     store: Arc<Records>,
     stream_permits: Arc<Semaphore>,
     fetch_permits: Arc<Semaphore>,
@@ -51,13 +53,14 @@ pub struct RecordServer {
 pub fn server(
     cluster: ClusterId,
     signer: Signer,
+    readers: Readers,
     store: Arc<Records>,
     streams: usize,
     stop: CancellationToken,
 ) -> KeeperServer {
     let stream_permits = Arc::new(Semaphore::new(streams));
     let fetch_permits = Arc::new(Semaphore::new(MAX_WAITING_FETCHES));
-    KeeperServer::new(RecordServer { cluster, signer, store, stream_permits, fetch_permits, stop })
+    KeeperServer::new(RecordServer { cluster, signer, readers, store, stream_permits, fetch_permits, stop })
         .max_decoding_message_size(records::MESSAGE_BYTES)
         .max_encoding_message_size(records::MESSAGE_BYTES)
 }
@@ -75,9 +78,10 @@ impl RecordServer {
         Err(Status::failed_precondition(format!("this validator belongs to {}", self.cluster)))
     }
 
-    /// Streams sealed batches to one client until it disconnects.
+    /// Streams sealed batches to one client until it disconnects, or may no longer read.
     async fn stream_batches(
         self,
+        node: NodeId,
         after: LogIndex,
         out: mpsc::Sender<Result<pb::SealedPart, Status>>,
         _permit: OwnedSemaphorePermit,
@@ -102,6 +106,10 @@ impl RecordServer {
                 Err(_) if reader.is_behind() => continue,
                 Err(_) => vec![SealedPart::SentUpTo(reader.position())],
             };
+            if let Err(refusal) = self.readers.check(node).await {
+                let _gone = out.send(Err(refusal)).await;
+                return;
+            }
             for part in parts {
                 if out.send(Ok(records::write_sealed_part(&part))).await.is_err() {
                     return;
@@ -145,13 +153,14 @@ impl RecordServer {
     }
 
     async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<FollowStream>, Status> {
-        caller(&request)?;
+        let node = caller(&request)?;
         self.check_cluster(&request.get_ref().cluster)?;
+        self.readers.check(node).await?;
         let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);
         match Arc::clone(&self.stream_permits).try_acquire_owned() {
             Ok(permit) => {
                 let after = LogIndex(request.get_ref().after);
-                tokio::spawn(self.clone().stream_batches(after, out, permit));
+                tokio::spawn(self.clone().stream_batches(node, after, out, permit));
             }
             Err(_) => {
                 let _sent = out.try_send(Ok(records::write_sealed_part(&SealedPart::TooManyStreams)));
@@ -161,25 +170,31 @@ impl RecordServer {
     }
 
     async fn fetch(&self, request: Request<pb::FetchRequest>) -> Result<Response<pb::FetchAnswer>, Status> {
-        caller(&request)?;
+        let node = caller(&request)?;
         self.check_cluster(&request.get_ref().cluster)?;
+        self.readers.check(node).await?;
         let digest = records::read_fetch_request(request.get_ref())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let wait = Duration::from_millis(request.get_ref().wait_ms).min(MAX_FETCH_WAIT);
         let deadline = Instant::now() + wait;
-        loop {
+        let mut has_waited = false;
+        let found = loop {
             let mut new_batches = self.signer.feed().subscribe();
             if let Some(found) = self.find(digest).await? {
-                return Ok(Response::new(records::write_fetch_answer(Some(&found))));
+                break Some(found);
             }
             // If too many fetches are waiting, answer at once. The client can retry.
-            let Ok(_permit) = self.fetch_permits.try_acquire() else { break };
+            let Ok(_permit) = self.fetch_permits.try_acquire() else { break None };
+            has_waited = true;
             match self.stop.run_until_cancelled(timeout_at(deadline, new_batches.wait_for(digest))).await {
-                Some(Ok(Some(found))) => return Ok(Response::new(records::write_fetch_answer(Some(&found)))),
+                Some(Ok(Some(found))) => break Some(found),
                 Some(Ok(None)) => {}
-                Some(Err(_)) | None => break,
+                Some(Err(_)) | None => break None,
             }
+        };
+        if has_waited && found.is_some() {
+            self.readers.check(node).await?;
         }
-        Ok(Response::new(records::write_fetch_answer(None)))
+        Ok(Response::new(records::write_fetch_answer(found.as_ref())))
     }
 }

@@ -180,6 +180,7 @@ impl Startup<'_> {
             cluster: self.cluster.to_string(),
             streams_all: true,
             complete_until_ms: Arc::default(),
+is_refused: watch::Sender::new(false),
         };
         // The batches that were sealed while this validator was offline are fetched at once.
         missing_records.notify_one();
@@ -250,7 +251,10 @@ impl Startup<'_> {
         let gate = Gate::new(self.base.grpc_limits(), metrics.connections_refused.clone());
         let max_streams = usize::try_from(config.records.streams).unwrap_or(usize::MAX);
         let (cluster, store) = (self.cluster.clone(), Arc::clone(&self.store));
-        let service = record_server::server(cluster, self.signer.clone(), store, max_streams, tasks.draining());
+        let (readers, checking) =
+            crate::readers::Readers::new(self.dialer.clone(), &cluster, self.supers.clone(), &self.directory_cache);
+        tasks.spawn_connection("checking readers", run_until(tasks.draining(), checking));
+        let service = record_server::server(cluster, self.signer.clone(), readers, store, max_streams, tasks.draining());
         let services = NodeServices::default().with(service).with_max_calls(KEEPER_CALLS);
         tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(key)?, tasks.draining())));
         Ok(())

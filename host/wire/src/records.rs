@@ -24,6 +24,8 @@ use crate::text::Alphabet;
 /// Maximum size of a message about records, in bytes. The largest messages contain a component, or the largest
 /// batch that the settings allow with its certificate.
 pub const MESSAGE_BYTES: usize = 10 << 20;
+/// Maximum number of keys about which a validator asks a super at once.
+pub const READERS: usize = 1_024;
 /// Maximum size of an encoded record, in bytes.
 const RECORD_BYTES: usize = RECORD_BODY + RECORD_HEADER + 256;
 /// Maximum length of a text for people, in bytes.

@@ -227,6 +227,8 @@ pub struct RecordsStatus {
     pub set_version: Option<u64>,
     /// The system's error if records cannot be stored at the moment; otherwise null.
     pub records_failure: Option<String>,
+    /// Why the validators refuse to send records to this node; null unless they do.
+    pub records_refusal: Option<String>,
 }
 
 /// The status of a validator.

@@ -162,6 +162,12 @@ impl State {
         self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).is_closed()
     }
 
+    /// Whether validators may send records to the node with this key.
+    pub fn may_read_records(&self, key: &NodeId) -> bool {
+        let is_member = self.members.get(key).is_some_and(|member| member.retirement().is_none());
+        !self.is_closed() || self.validators.get(key).is_some() || (is_member && self.check_key(key).is_ok())
+    }
+
     pub fn key_status(&self, key: &NodeId) -> Option<&KeyStatus> {
         self.wallets.get(key)?.status.as_deref()
     }

@@ -73,6 +73,7 @@ wire::service! {
         fn directory(pb::DirectoryRequest) -> pb::DirectoryAnswer;
         fn forward(Streaming<pb::ForwardRecords>) -> ResponseStream<pb::OrderedRecords>;
         fn sign(Streaming<pb::FromValidator>) -> ResponseStream<pb::ToValidator>;
+        fn readers(pb::ReadersRequest) -> pb::ReadersAnswer;
     }
 }
 
@@ -93,6 +94,23 @@ impl RecordsService {
         let envelope = self.key.sign_directory(&directory);
         let envelope = serde_json::to_vec(&envelope).map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(pb::DirectoryAnswer { envelope }))
+    }
+
+    async fn readers(&self, request: Request<pb::ReadersRequest>) -> Result<Response<pb::ReadersAnswer>, Status> {
+        let (node, pb::ReadersRequest { cluster, keys }) = (caller(&request)?, request.into_inner());
+        if keys.len() > records::READERS {
+            return Err(Status::invalid_argument(format!("a request has at most {} keys", records::READERS)));
+        }
+        let answer = self.group.read(|state| {
+            // Others must not learn who is a member.
+            let may_ask = !state.is_closed() || state.validators.get(&node).is_some();
+            let may_read = |key: &Vec<u8>| {
+                may_ask && key.as_slice().try_into().is_ok_and(|key| state.may_read_records(&NodeId(key)))
+            };
+            (state.is_created() && same_cluster(&cluster, &state.meta.cluster))
+                .then(|| pb::ReadersAnswer { closed: state.is_closed(), may_read: keys.iter().map(may_read).collect() })
+        });
+        answer.map(Response::new).ok_or_else(|| Status::failed_precondition("this super belongs to another cluster"))
     }
 
     async fn forward(

@@ -26,6 +26,7 @@ use wire::records::{RecordWithProof, record_with_proof};
 use super::cluster::TestCluster;
 use super::*;
 
+mod closed;
 mod description;
 mod disks;
 mod idempotency;

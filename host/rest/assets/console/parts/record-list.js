@@ -20,6 +20,7 @@ export const RecordList = ({ moreColumns }) => html`
 export const storedStat = (status) =>
   html`<${Stat} label="Records stored" value=${number(status.records_kept)} note=${bytes(status.records_bytes)} />`;
 
-export const storageNotice = ({ records_failure }) =>
-  records_failure &&
-  html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`;
+export const storageNotice = ({ records_failure, records_refusal }) =>
+  records_failure
+    ? html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`
+    : records_refusal && html`<${Notice} tone="bad" title="This node gets no records" quote=${records_refusal} />`;

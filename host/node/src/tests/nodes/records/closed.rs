@@ -1,0 +1,32 @@
+//! Tests who gets the records of a closed network.
+
+use kernel::{FeatureLevel, SettingChange};
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_members_get_the_records_of_a_closed_network() {
+    let (cluster, validators) = start_cluster(1, 1).await;
+    let (member, expelled) = (cluster.follower(1).await, cluster.follower(2).await);
+    until(cluster.supers()[0], "the level", |state| state.has_level(FeatureLevel::FIVE).then_some(())).await;
+    let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
+    wait_until_stored(&expelled, submit(&member, "open").await.0).await;
+    operate(&cluster, Operation::ChangeSettings(vec![close])).await;
+    // The validator refreshes its directory when it notices that the network is closed.
+    let mut directory = part(validators[0].node()).directory;
+    while !directory.borrow_and_update().as_ref().is_some_and(|directory| directory.closed) {
+        wait_until_stored(&expelled, submit(&member, "closed").await.0).await;
+    }
+    operate(&cluster, Operation::Expel(expelled.context().node)).await;
+    let (digest, _) = submit(&member, "after").await;
+    wait_until_stored(&member, digest).await;
+
+    let sync = wait_for_value(part(&expelled).sync).await;
+    timeout(HANG, sync.is_refused.subscribe().wait_for(|is_refused| *is_refused)).await.unwrap().unwrap();
+    assert!(sync.store.by_digest(&digest).unwrap().is_none());
+    let refusal = sync.fetch(digest, Duration::ZERO).await.unwrap_err().to_string();
+    assert!(refusal.starts_with("the network is closed"), "{refusal}");
+    let status = http::get(&expelled, "/v1/status").await;
+    assert!(status["records_refusal"].as_str().unwrap().starts_with("the network is closed"), "{status}");
+    stop_all(cluster, validators, vec![member, expelled]).await;
+}
