@@ -5,7 +5,7 @@
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the data of events.
 //! - [`notify`] has the notifications that hooks receive.
-//! - [`envelope`], [`header`] and [`directory`] are the documents that are signed.
+//! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
 //! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
 //! comments of these types are published in `openapi.json`, so every public item needs one.
@@ -19,6 +19,7 @@ pub mod directory;
 pub mod envelope;
 pub mod events;
 pub mod header;
+pub mod key_token;
 pub mod kinds;
 pub mod notify;
 pub mod payload;

@@ -4,6 +4,7 @@
 mod body;
 mod change;
 mod connection;
+mod key;
 mod response;
 mod signed;
 pub(crate) mod tls;
@@ -25,6 +26,8 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
+use key::ReaderKey;
+pub(crate) use key::key_token;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
 use rest::input::NOTE_HEADER;
@@ -61,6 +64,7 @@ pub struct ApiClient {
     target: Target,
     tls: Tls,
     token: Option<Token>,
+    key: Option<ReaderKey>,
     read_level: Option<&'static str>,
 }
 
@@ -103,6 +107,7 @@ impl ApiClient {
             target: Target::Tcp { is_tls, host, port: uri.port_u16().unwrap_or(default_port), prefix },
             tls: Tls::default(),
             token: None,
+            key: None,
             read_level: None,
         })
     }
@@ -114,7 +119,7 @@ impl ApiClient {
 
     /// Creates a client over the node's admin socket.
     pub fn socket(path: &Path) -> Self {
-        Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, read_level: None }
+        Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, key: None, read_level: None }
     }
 
     pub(crate) fn authorized(self, token: Option<Token>) -> Self {

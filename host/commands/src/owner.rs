@@ -12,4 +12,5 @@ pub mod object;
 pub mod objections;
 pub mod payout_address;
 pub mod retire;
+mod token;
 pub mod transfer;

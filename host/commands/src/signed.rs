@@ -71,7 +71,7 @@ impl From<NodeKey> for Signer {
     }
 }
 
-fn load_key(path: &Path) -> Result<NodeKey, Failure> {
+pub(crate) fn load_key(path: &Path) -> Result<NodeKey, Failure> {
     NodeKey::load(path).map_err(|error| {
         Failure::new(error_chain(&error), "name a key file; that of a node is `node.key_file` in its config")
     })

@@ -271,7 +271,8 @@ keys! {
     "rest.tls_key" = "", ALL, TLS_KEY: Option<PathBuf> = types::OPTIONAL_PATH,
         "PEM file with the private key of that certificate";
     "rest.public" = true, ALL, PUBLIC_READS: bool = types::SWITCH, field public_reads,
-        "answer reads without a token; false = only health checks, the console's files and signed requests";
+        "answer reads without a token; false = only health checks, the console's files, signed requests, and reads of \
+         a key about itself";
     "rest.admin_token" = true, ALL, ADMIN_TOKEN: bool = types::SWITCH, field admin_token,
         "accept the token in data_dir/admin.token, which has all rights; false = only the admin socket and, on a \
          super, named operators. A reload applies it";

@@ -320,7 +320,7 @@ mod tests {
             supers: vec![SuperEntry { node, name: "super-1".into(), address: "10.0.0.1:7001".into(), seat: 0 }],
             validators: ValidatorSet::default(),
             ancestors: ancestors.iter().map(|genesis| cluster(*genesis).to_string()).collect(),
-closed: false,
+            closed: false,
         };
         serde_json::to_vec(&key().sign_directory(&directory)).unwrap()
     }

@@ -193,7 +193,7 @@ mod tests {
                 supers: Vec::new(),
                 validators,
                 ancestors: Vec::new(),
-closed: false,
+                closed: false,
             }
         };
         assert!(has_no_other_validator(&directory(&[first]), first));

@@ -158,7 +158,7 @@ mod tests {
             supers: Vec::new(),
             validators: ValidatorSet::default(),
             ancestors: Vec::new(),
-closed: false,
+            closed: false,
         }))
     }
 

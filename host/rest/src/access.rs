@@ -4,12 +4,17 @@
 //! Tokens are compared by their digests, so that the response time reveals nothing about them. Each route declares a
 //! [`Right`], and the [`guard`] checks it. A handler takes [`Caller`] or [`OperatorAuth`] only if it needs to know who
 //! is asking.
+//!
+//! The key of a node or owner signs a [`KeyToken`]. It has no role, and opens only the routes with [`Right::Own`].
 
 mod admin_token;
 mod cross_site;
 pub(crate) mod guard;
 pub(crate) mod whoami;
 
+use std::sync::Arc;
+
+use api::key_token::{self, KeyToken};
 use api::problem::{Code, Problem};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -17,7 +22,7 @@ use axum::http::{HeaderMap, header};
 use config::Role;
 use kernel::base::format::format_duration;
 use kernel::operator::names::{NamedOperator, OperatorRole};
-use kernel::{AuthMethod, Author, Digest};
+use kernel::{AuthMethod, Author, Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 
 use crate::App;
@@ -34,6 +39,9 @@ pub enum Right {
     Public,
     /// Anybody, or any operator if `rest.public` is `false`.
     Read,
+    /// Like `Read`, and a key may read about itself. The handler must heed [`Caller::only_about`].
+    #[serde(rename(serialize = "read"))]
+    Own,
     Auditor,
     Operator,
     Admin,
@@ -44,8 +52,8 @@ impl Right {
     pub const fn role(self, public_reads: bool) -> Option<OperatorRole> {
         match self {
             Self::Public => None,
-            Self::Read if public_reads => None,
-            Self::Read | Self::Auditor => Some(OperatorRole::Auditor),
+            Self::Read | Self::Own if public_reads => None,
+            Self::Read | Self::Own | Self::Auditor => Some(OperatorRole::Auditor),
             Self::Operator => Some(OperatorRole::Operator),
             Self::Admin => Some(OperatorRole::Admin),
         }
@@ -107,7 +115,10 @@ impl OperatorAuth {
     }
 
     pub(crate) async fn by_token(app: &App, headers: &HeaderMap) -> Result<Option<Self>, Problem> {
-        let Some(digest) = bearer_digest(headers)? else { return Ok(None) };
+        let Some(token) = bearer(headers)?.filter(|token| !token.starts_with(key_token::PREFIX)) else {
+            return Ok(None);
+        };
+        let digest = Digest::of(token.as_bytes());
         // A token that another super has just added or revoked must count here too.
         Self::by_digest(app, digest, ReadLevel::Linearizable).await.map(Some)
     }
@@ -132,10 +143,12 @@ impl<S: AsRef<App> + Sync> FromRequestParts<S> for OperatorAuth {
 }
 
 /// The client of a request. As an extractor, it checks a token even if the route needs none.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Caller {
     /// `None` for a client that is no operator.
     pub role: Option<OperatorRole>,
+    /// The key that has signed the token, and the token's end in ms since 1970.
+    key_token: Option<(NodeId, u64)>,
 }
 
 impl Caller {
@@ -143,20 +156,59 @@ impl Caller {
     pub const fn is_operator(self) -> bool {
         self.role.is_some()
     }
+
+    /// The key that has signed the client's token.
+    pub fn key(self) -> Option<NodeId> {
+        self.key_token.map(|(key, _)| key)
+    }
+
+    /// The key about which alone the client may read; `None` if it may read about all.
+    pub fn only_about(self, app: &App) -> Option<NodeId> {
+        self.key().filter(|_| !app.context.public_reads)
+    }
+
+    /// Whether the client may see the current payout address of a member.
+    pub fn sees_payout_address(self, node: &NodeId, state: &State) -> bool {
+        let is_own = |key| state.members.get(node).is_some_and(|member| member.belongs_to(node, key));
+        !state.hides_payout_addresses() || self.is_operator() || self.key().is_some_and(is_own)
+    }
+
+    async fn of(app: &App, parts: &mut Parts) -> Result<Self, Problem> {
+        if let Some(known) = parts.extensions.get::<Self>() {
+            return Ok(*known);
+        }
+        let role = OperatorAuth::of(app, parts).await?.map(|operator| operator.role());
+        let key_token = match role {
+            Some(_) => None,
+            None => verify_key_token(app, &parts.headers).await?.map(|token| (token.key, token.expires_ms)),
+        };
+        parts.extensions.insert(Self { role, key_token });
+        Ok(Self { role, key_token })
+    }
 }
 
 impl<S: AsRef<App> + Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
-        Ok(Self { role: OperatorAuth::of(app.as_ref(), parts).await?.map(|operator| operator.role()) })
+        Self::of(app.as_ref(), parts).await
     }
 }
 
-fn bearer_digest(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
+async fn verify_key_token(app: &App, headers: &HeaderMap) -> Result<Option<KeyToken>, Problem> {
+    let Some(token) = bearer(headers)? else { return Ok(None) };
+    if app.context.role != Role::Super {
+        return Err(Problem::new(Code::BadToken, "only supers accept key tokens").hint("ask a super of the cluster"));
+    }
+    let directory = Arc::clone(&app.context.part).directory(app).await?;
+    let directory = directory.ok_or_else(|| Problem::of(Code::ClusterNotCreated))?;
+    KeyToken::verify(token, &directory.cluster, directory.time_ms).map(Some)
+}
+
+fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
     match value.to_str().unwrap_or_default().split_once(' ') {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") && !token.trim().is_empty() => {
-            Ok(Some(Digest::of(token.trim().as_bytes())))
+            Ok(Some(token.trim()))
         }
         _ => Err(Problem::new(Code::BadToken, "the Authorization header must be `Bearer` and a token")),
     }
@@ -203,11 +255,11 @@ mod tests {
     fn only_a_bearer_token_is_read() {
         let read = |value: &str| {
             let headers = HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]);
-            bearer_digest(&headers).map_err(|problem| problem.code)
+            bearer(&headers).map(|token| token.map(String::from)).map_err(|problem| problem.code)
         };
-        assert_eq!(bearer_digest(&HeaderMap::new()), Ok(None));
+        assert_eq!(bearer(&HeaderMap::new()), Ok(None));
         for right in ["Bearer abc", "bearer  abc "] {
-            assert_eq!(read(right), Ok(Some(Digest::of(b"abc"))), "{right}");
+            assert_eq!(read(right), Ok(Some("abc".to_owned())), "{right}");
         }
         for wrong in ["Basic abc", "abc", "Bearer ", "Bearer", ""] {
             assert_eq!(read(wrong), Err(Code::BadToken), "{wrong}");

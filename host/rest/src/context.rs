@@ -85,6 +85,11 @@ pub trait Part: Any + Send + Sync {
         Box::pin(std::future::ready(Ok(None)))
     }
 
+    /// The setting `payouts.hide_addresses`, which only supers know.
+    fn hides_payout_addresses(self: Arc<Self>, _: &App) -> Answer<'_, bool> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// The data of the role, if it is another type than the one that implements this trait.
     fn inner(&self) -> Option<&dyn Any> {
         None

@@ -70,6 +70,9 @@ fn assemble<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> (OpenApiRo
             for (method, described) in methods {
                 let Some(described) = described else { continue };
                 described.extensions.get_or_insert_default().insert("x-right".into(), json!(right));
+                if right == Right::Own {
+                    described.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
+                }
                 if right.role(true).is_some() {
                     described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
                 }

@@ -2,4 +2,5 @@
 
 pub mod keys;
 pub mod operators;
+pub mod own;
 pub mod permits;

@@ -33,6 +33,7 @@ use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use kernel::{Digest, Move, NodeId, RoundId, Standing, State};
+use rest::access::Caller;
 use store::{Store, StoreError};
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 pub use stored::{StoredChecks, has_failed_check};
@@ -112,7 +113,7 @@ pub fn explain(
     round: Option<RoundId>,
     outlook: &Outlook,
     (warnings, refused): (&EarlyWarnings, &RefusedMembers),
-    shows_addresses: bool,
+    (shows_addresses, caller): (bool, Caller),
 ) -> Result<Explanation, ExplainError> {
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
@@ -191,7 +192,7 @@ pub fn explain(
                 in_pool,
                 endpoint: endpoint.map(|endpoint| endpoint.to_string()),
                 pool_return_round: pool_return.map(|round| round.0),
-                ..situation_of((&node, &member), settled, outlook, state)
+                ..situation_of((&node, &member), settled, outlook, caller, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
@@ -301,7 +302,13 @@ fn is_still_held(member: &Member, state: &State) -> bool {
     state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
 }
 
-fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &Outlook, state: &State) -> Situation {
+fn situation_of(
+    (node, member): (&NodeId, &Member),
+    settled: RoundId,
+    outlook: &Outlook,
+    caller: Caller,
+    state: &State,
+) -> Situation {
     let hot = &member.hot;
     let until_round = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
@@ -322,7 +329,7 @@ fn situation_of((node, member): (&NodeId, &Member), settled: RoundId, outlook: &
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
         owner: member.owner_key().map(|key| key.to_string()),
         next_key: state.next_key(node).map(|key| key.to_string()),
-        payout_address: member.payout_address().map(|address| address.as_str().into()),
+        payout_address: member.payout_address().map(|address| address.shown(caller.sees_payout_address(node, state))),
         paid_out: member.paid_out().0,
         former_keys: FormerKey::all_of(member),
         in_pool: None,

@@ -121,6 +121,13 @@ async fn change_ownership(
     request: Request,
     kind: PayloadKind,
 ) -> Result<ChangeResponse<Ownership>, Problem> {
+    let is_about_address = kind.payload_type == PayoutAddressPayload::KIND.payload_type;
     let node = submit(app, request, kind).await?;
-    respond(app, node, |node, member, state| Some(Ownership::of(node, member, state))).await
+    let ownership = move |node: &NodeId, member: &Member, state: &Cluster| {
+        // An earlier owner can repeat the request with which it gave the node away.
+        let is_visible = is_about_address || !state.hides_payout_addresses();
+        let payout_address = member.payout_address().map(|address| address.shown(is_visible));
+        Some(Ownership { payout_address, ..Ownership::of(node, member, state) })
+    };
+    respond(app, node, ownership).await
 }

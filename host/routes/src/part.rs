@@ -110,6 +110,11 @@ impl Part for SuperApi {
         Box::pin(async move { operators::find(&self.app(app), digest, level).await })
     }
 
+    fn hides_payout_addresses(self: Arc<Self>, app: &rest::App) -> Answer<'_, bool> {
+        let app = self.app(app);
+        Box::pin(async move { Ok(app.read(Freshness::LOCAL, kernel::State::hides_payout_addresses).await?.body) })
+    }
+
     fn records(&self) -> Result<&dyn RecordReader, Problem> {
         Ok(self)
     }

@@ -7,9 +7,11 @@ use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
+use rest::access::Caller;
 use rest::idempotency;
 
 use crate::App;
+use crate::access::own::OwnNodes;
 use crate::short_ids::{Origin, find_node};
 
 /// A parameter in the path.
@@ -21,6 +23,13 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let text = Path::<String>::from_request_parts(parts, app).await;
         let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
+        if T::NAMES_KEY
+            && parts.method.is_safe()
+            && !app.context.public_reads
+            && let Some(own) = OwnNodes::of_reader(app, Caller::from_request_parts(parts, app).await?).await?
+        {
+            return T::read(&own.find(&text)?.to_string()).map(Self);
+        }
         // After a removal, the first digits or the name would no longer be found, and its repetition would not get the first answer.
         if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
             return T::read(&text).map(Self).map_err(|problem| {
@@ -36,6 +45,9 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
 
 /// A type that can be parsed from the path.
 pub trait PathValue: Sized + Send {
+    /// Whether it names a node or an account. In a private network, a key token can name only its own.
+    const NAMES_KEY: bool = false;
+
     /// Parses the parameter.
     fn read(text: &str) -> Result<Self, Problem>;
 
@@ -46,6 +58,8 @@ pub trait PathValue: Sized + Send {
 }
 
 impl PathValue for NodeId {
+    const NAMES_KEY: bool = true;
+
     fn read(text: &str) -> Result<Self, Problem> {
         Self::parse(text).map_err(|error| Problem::new(Code::BadPath, format!("the node: {error}")))
     }

@@ -180,7 +180,7 @@ impl Startup<'_> {
             cluster: self.cluster.to_string(),
             streams_all: true,
             complete_until_ms: Arc::default(),
-is_refused: watch::Sender::new(false),
+            is_refused: watch::Sender::new(false),
         };
         // The batches that were sealed while this validator was offline are fetched at once.
         missing_records.notify_one();
@@ -254,7 +254,8 @@ is_refused: watch::Sender::new(false),
         let (readers, checking) =
             crate::readers::Readers::new(self.dialer.clone(), &cluster, self.supers.clone(), &self.directory_cache);
         tasks.spawn_connection("checking readers", run_until(tasks.draining(), checking));
-        let service = record_server::server(cluster, self.signer.clone(), readers, store, max_streams, tasks.draining());
+        let service =
+            record_server::server(cluster, self.signer.clone(), readers, store, max_streams, tasks.draining());
         let services = NodeServices::default().with(service).with_max_calls(KEEPER_CALLS);
         tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(key)?, tasks.draining())));
         Ok(())

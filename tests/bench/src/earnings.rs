@@ -60,7 +60,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
                 let calendar = Calendar::parse(by, Some(zone), (Some(&from), None), cluster.now_ms);
                 let calendar = calendar.map_err(|problem| anyhow!(problem.detail))?;
                 let nodes = members.iter().map(|(key, member)| Node::of(key, Some(member))).collect();
-                let request = Request { nodes, owner: None, calendar, has_start: true, payouts: Vec::new() };
+                let request = Request { nodes, owner: None, calendar, has_start: true, payouts: Vec::new(), own: None };
                 let answer = request.answer(store)?.map_err(|problem| anyhow!(problem.detail))?;
                 std::hint::black_box(serde_json::to_vec(&answer)?);
                 anyhow::Ok(answer)

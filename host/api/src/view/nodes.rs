@@ -34,6 +34,8 @@ pub struct NodeObservation {
     pub same_key: Option<String>,
     /// Whether the client may see addresses.
     pub shows_addresses: bool,
+    /// Whether the client may not see its payout address.
+    pub hides_payout_address: bool,
     /// The protocol versions that the cluster accepts, if the node supports none of them.
     pub accepted_versions: Option<String>,
     /// Whether its endpoint is in the pool.
@@ -119,7 +121,7 @@ pub struct NodeView {
     pub expelled: bool,
     /// The key that owns its points; null if that is its own key.
     pub owner: Option<String>,
-    /// The address to which its points are paid out; null if it has none.
+    /// The address to which its points are paid out; null if it has none. `payouts.hide_addresses` can make it `hidden`.
     pub payout_address: Option<String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
@@ -187,7 +189,7 @@ impl NodeView {
             retired: member.retirement().is_some(),
             expelled: state.check_key(node) == Err(AdmissionError::Expelled),
             owner: member.owner_key().map(|key| key.to_string()),
-            payout_address: member.payout_address().map(|address| address.as_str().into()),
+            payout_address: member.payout_address().map(|address| address.shown(!observation.hides_payout_address)),
             next_key: state.next_key(node).map(|key| key.to_string()),
             former_keys: FormerKey::all_of(member),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),

@@ -189,7 +189,8 @@ pub struct OwnerEvent {
     pub next_key: Option<String>,
     /// For `key_replaced`: the key that `node` has replaced. Otherwise null.
     pub former_key: Option<String>,
-    /// For `payout_address`: the new address, or null if it was cleared. Otherwise null.
+    /// For `payout_address`: the new address, `hidden` with `payouts.hide_addresses`, or null if it was cleared.
+    /// Otherwise null.
     pub payout_address: Option<String>,
 }
 
@@ -211,7 +212,7 @@ impl OwnerEvent {
                 (OwnerEventKind::OwnerSet, None, "")
             }
             OwnerChange::PayoutAddressSet(address) => {
-                payout_address = address.as_ref().map(|address| address.as_str().into());
+                payout_address = address.as_ref().map(|address| address.shown(!state.hides_payout_addresses()));
                 (OwnerEventKind::PayoutAddress, None, "")
             }
             OwnerChange::KeyAnnounced(key) => {

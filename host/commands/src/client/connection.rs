@@ -57,7 +57,11 @@ impl ApiClient {
         body: Option<&RequestBody>,
         headers: &[(HeaderName, &str)],
     ) -> Result<Response<Incoming>, Failure> {
-        let text = self.token.as_ref().map(|token| token.secret().text());
+        let text = match &self.token {
+            Some(token) => Some(token.secret().text()),
+            None if method == Method::GET => Box::pin(self.current_key_token()).await?,
+            None => None,
+        };
         let (first, second) = match &self.token {
             None | Some(Token::Always(_)) => (text.as_deref(), None),
             Some(Token::UnlessRefused(_)) => (text.as_deref(), Some(None)),
@@ -77,7 +81,7 @@ impl ApiClient {
         refused.ok_or_else(|| Failure::plain("no request was sent"))
     }
 
-    async fn send_once(
+    pub(super) async fn send_once(
         &self,
         method: Method,
         route: &str,

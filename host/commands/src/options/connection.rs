@@ -57,9 +57,17 @@ pub struct ConnectionOptions {
 }
 
 impl ConnectionOptions {
-    /// A super, for reads and signed requests. It gets a token if there is one.
+    /// A super, for reads and signed requests. It gets a token if there is one, or else that of the config's follower.
     pub fn api(&self) -> Result<ApiClient, Failure> {
-        self.connect(Peer::Super, Rights::Optional)
+        self.connect(Peer::Super, Rights::Optional).map(|api| self.with_own_key(api))
+    }
+
+    /// Lets the follower of the config sign reads. A key that cannot be read must not make a public read fail.
+    fn with_own_key(&self, api: ApiClient) -> ApiClient {
+        match self.own_key_file().ok().flatten().and_then(|file| Signer::load(&file).ok()) {
+            Some(signer) => api.reading_as(&signer),
+            None => api,
+        }
     }
 
     /// A super, for requests that need an operator's rights.

@@ -85,7 +85,8 @@ impl OwnerOptions {
                 (api, signer, Some(node))
             }
             Some(owner_key) => {
-                let (signer, api) = (sign.signer(owner_key)?, self.request.api()?);
+                let signer = sign.signer(owner_key)?;
+                let api = self.request.api()?.reading_as(&signer);
                 let node = match (&self.node, &self.key) {
                     (Some(node), _) => Some(sign.resolve(&api, node).await?),
                     (None, Some(key)) => Some(Signer::load(key)?.id()),
@@ -123,7 +124,7 @@ impl RequestOptions {
     pub(crate) fn signer(&self, key_file: Option<&Path>) -> Result<(ApiClient, Signer), Failure> {
         if let Some(file) = key_file {
             let signer = self.sign.signer(file)?;
-            return Ok((self.api()?, signer));
+            return Ok((self.api()?.reading_as(&signer), signer));
         }
         let source = self.source.with_default_config();
         let file = source.own_key_file()?.ok_or_else(|| {

@@ -119,7 +119,17 @@ impl ReadOptions {
         (page, sort): (&PageOptions, Option<&str>),
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        let api = self.api()?;
+        self.show_sorted_from(self.api()?, route, (page, sort), table).await
+    }
+
+    /// Like [`Self::show_sorted`], with a client that the command has already.
+    pub async fn show_sorted_from<T: DeserializeOwned>(
+        &self,
+        api: ApiClient,
+        route: &str,
+        (page, sort): (&PageOptions, Option<&str>),
+        table: impl FnOnce(&T) -> String,
+    ) -> Result<(), Failure> {
         if sort.is_some() || page.has_position() || self.output().output == Format::Json {
             let sort = sort.map(|sort| format!("&sort={sort}")).unwrap_or_default();
             return self.show_from(&api, &format!("{route}{sort}"), table).await;

@@ -77,7 +77,8 @@ impl Earnings {
     /// A super, and the parameter that names the nodes. The super looks up the names.
     async fn select(&self) -> Result<(ApiClient, String), Failure> {
         if let Some(owner) = &self.owner {
-            return Ok((self.source.api()?, format!("owner={}", Signer::load(owner)?.id())));
+            let owner = Signer::load(owner)?;
+            return Ok((self.source.api()?.reading_as(&owner), format!("owner={}", owner.id())));
         }
         if self.nodes.is_empty() {
             return self.source.locate(None).await.map(|(api, node)| (api, format!("keys={node}")));

@@ -10,6 +10,7 @@ use kernel::NodeId;
 use net::keys::NodeKey;
 
 use super::payout_address::SetPayoutAddress;
+use super::token::PrintToken;
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{RequestOptions, Validity};
@@ -27,6 +28,7 @@ pub enum OwnerCommand {
     ReplaceKey(ReplaceKey),
     #[command(alias = "list")]
     Nodes(OwnedNodes),
+    Token(PrintToken),
 }
 
 impl OwnerCommand {
@@ -36,6 +38,7 @@ impl OwnerCommand {
             Self::Set(command) => block_on(command.execute()),
             Self::ReplaceKey(command) => block_on(command.execute()),
             Self::Nodes(command) => block_on(command.execute()),
+            Self::Token(command) => block_on(command.execute()),
         }
     }
 }
@@ -236,8 +239,11 @@ pub struct OwnedNodes {
 
 impl OwnedNodes {
     async fn execute(self) -> Result<(), Failure> {
-        let route = format!("{}&owner={}", self.page.route("/v1/nodes")?, Signer::load(&self.owner)?.id());
+        let owner = Signer::load(&self.owner)?;
+        let route = format!("{}&owner={}", self.page.route("/v1/nodes")?, owner.id());
         let text = |page: &api::view::Nodes| nodes_text(&page.nodes);
-        self.source.show_sorted(&route, (&self.page, self.sort.as_deref()), text).await
+        self.source
+            .show_sorted_from(self.source.api()?.reading_as(&owner), &route, (&self.page, self.sort.as_deref()), text)
+            .await
     }
 }

@@ -321,7 +321,7 @@ mod tests {
             supers: Vec::new(),
             validators,
             ancestors: Vec::new(),
-closed: false,
+            closed: false,
         };
         (RecordView::of(&record_with_proof(&batch, index).unwrap()), directory)
     }

@@ -89,7 +89,7 @@ pub(super) fn start_records(
             cluster: cluster_id.to_string(),
             streams_all: stores_all,
             complete_until_ms: Arc::default(),
-is_refused: watch::Sender::new(false),
+            is_refused: watch::Sender::new(false),
         };
         spawner.spawn(
             "the disk of records",

@@ -35,6 +35,8 @@ pub const APPROVAL_TYPE: &str = "application/vnd.pingward.approval+json";
 pub const CHANGE_APPROVAL_TYPE: &str = "application/vnd.pingward.change-approval+json";
 /// A new list of the keys that approve policies.
 pub const APPROVERS_TYPE: &str = "application/vnd.pingward.approvers+json";
+/// The token with which a key reads about itself. It changes nothing.
+pub const KEY_TOKEN_TYPE: &str = "application/vnd.pingward.key-token+json";
 /// A user's record.
 pub const RECORD_TYPE: &str = "application/vnd.pingward.record";
 /// Records that a node forwards.

@@ -175,6 +175,7 @@ settings! {
     56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 5,000; at most half the interval";
     57 admission: "cluster.admission", admission, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
     58 payout_addresses: "payouts.addresses", address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
+    59 hide_payout_addresses: "payouts.hide_addresses", switch, 0, 1, 0, "show a payout address only to operators, and to the key of its node or owner";
 }
 
 fn default_versions() -> VersionRange {

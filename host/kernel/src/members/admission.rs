@@ -162,6 +162,11 @@ impl State {
         self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).is_closed()
     }
 
+    /// Whether a payout address is only for operators and its own keys. Like closing, hiding applies at once.
+    pub fn hides_payout_addresses(&self) -> bool {
+        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).hide_payout_addresses == 1
+    }
+
     /// Whether validators may send records to the node with this key.
     pub fn may_read_records(&self, key: &NodeId) -> bool {
         let is_member = self.members.get(key).is_some_and(|member| member.retirement().is_none());

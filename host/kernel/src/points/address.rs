@@ -73,6 +73,18 @@ impl fmt::Display for AddressError {
 impl core::error::Error for AddressError {}
 
 impl PayoutAddress {
+    /// What a reader gets in place of an address that it may not see.
+    pub const HIDDEN: &'static str = "hidden";
+
+    pub fn hidden() -> Self {
+        Self(Self::HIDDEN.into())
+    }
+
+    /// The text for a reader.
+    pub fn shown(&self, is_visible: bool) -> String {
+        if is_visible { self.0.clone() } else { Self::HIDDEN.into() }
+    }
+
     /// Checks an address. An Ethereum address whose letters all have the same case has no checksum (EIP-55), and is
     /// accepted.
     pub fn parse(text: &str) -> Result<Self, AddressError> {

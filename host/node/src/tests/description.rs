@@ -36,7 +36,8 @@ use utoipa::{OpenApi as _, PartialSchema as _};
                        name nodes by their keys; people may also use the first 8 digits, or a unique name. Errors follow \
                        RFC 9457; GET /v1/problems lists their codes. `x-right` of an operation says who may call it: \
                        `public` is anybody; `read` is anybody, or any operator if `rest.public` is false; `auditor`, \
-                       `operator` and `admin` are that role and those after it.",
+                       `operator` and `admin` are that role and those after it. With `x-key-token`, the token that a node's or \
+                       owner's key has signed reads about its own nodes.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     components(schemas(

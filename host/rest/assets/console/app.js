@@ -5,6 +5,7 @@ import { startLive, status } from "./lib/live.js";
 import { filterRenderedTexts } from "./lib/plain.js";
 import { useResource } from "./lib/resource.js";
 import { pageTitle, route } from "./lib/router.js";
+import { isOwnOnly, session } from "./lib/session.js";
 import { useStore } from "./lib/store.js";
 import { Loaded, Notice, Page } from "./parts/basics.js";
 import { Shell } from "./parts/shell.js";
@@ -67,7 +68,8 @@ function App({ role, name }) {
   const { path, item, query } = useStore(route);
   const node = useStore(status);
   const cluster = node.data?.cluster;
-  const section = SECTIONS[role].find((section) => section.path === path);
+  const start = isOwnOnly(useStore(session)) ? "my-nodes" : "";
+  const section = SECTIONS[role].find((section) => section.path === (path || start));
   const file = item ? section?.detail : section?.screen;
   const title = [node.error && "Offline", useStore(pageTitle) || section?.title, name || role, "pingward"];
   useEffect(() => {

@@ -18,7 +18,7 @@ use kernel::Digest;
 use kernel::operator::names::{OperatorError, OperatorRole};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{OperatorAuth, Right};
+use super::{Caller, OperatorAuth, Right};
 use crate::input::ReadLevel;
 use crate::route_table::Operation;
 use crate::{App, Routes};
@@ -56,6 +56,9 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
         return Ok(next.run(request).await);
     }
     let (mut parts, body) = request.into_parts();
+    if right == Right::Own && Caller::of(app, &mut parts).await?.key().is_some() {
+        return Ok(next.run(Request::from_parts(parts, body)).await);
+    }
     let operator = require(OperatorAuth::of(app, &mut parts).await?, right)?;
     let response = next.run(Request::from_parts(parts, body)).await;
     if response.body().size_hint().exact().is_some() {
@@ -76,9 +79,16 @@ pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<Op
             Problem { detail, ..OperatorError::Forbidden(needed).into() }.with("role", named.role.name())
         }
         Some(operator) => return Ok(operator),
-        None if right == Right::Read => {
-            Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false")
+        None if right == Right::Own => {
+            Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false").hint(
+                "a node's or owner's key reads about itself: add the node's config with --config FILE, or use the \
+                 token from `pingward owner token KEY`; operators use their own token",
+            )
         }
+        None if right == Right::Read => Problem::new(
+            Code::NoToken,
+            "this node answers this read only with an operator's token, because rest.public is false",
+        ),
         None => Problem::new(Code::NoToken, format!("this request needs the role {needed}, and has no token")),
     };
     Err(problem.with("needs", needed.name()))

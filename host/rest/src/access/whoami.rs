@@ -24,6 +24,10 @@ pub struct Identity {
     pub public: bool,
     /// Whether this client sees the addresses of nodes.
     pub shows_addresses: bool,
+    /// The key that has signed the client's token; null for other clients.
+    pub key: Option<String>,
+    /// Whether a key token shows more than no token: on a super, if reads are private or payout addresses hidden.
+    pub wants_key: bool,
     /// The cluster, as `id#genesis`; null if this node does not know it yet.
     pub cluster: Option<String>,
     /// The cluster's time; null unless this node is a super.
@@ -39,17 +43,22 @@ pub struct Identity {
 pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Identity>, Problem> {
     let (mut parts, _) = request.into_parts();
     let operator = OperatorAuth::of(&app, &mut parts).await?;
+    let caller = Caller::of(&app, &mut parts).await?;
+    let part = Arc::clone(&app.context.part);
+    let hides_some = !app.context.public_reads || part.hides_payout_addresses(&app).await.unwrap_or_default();
     let named = operator.as_ref().and_then(OperatorAuth::named);
     let directory = Arc::clone(&app.context.part).directory(&app).await.unwrap_or_default();
     Ok(Json(Identity {
         client: WhoAmI {
             name: named.map(|named| named.name.clone()),
             role: operator.as_ref().map(|operator| operator.role().name().into()),
-            expires_ms: named.and_then(|named| named.expires_ms),
+            expires_ms: named.and_then(|named| named.expires_ms).or(caller.key_token.map(|(_, ms)| ms)),
         },
         by: operator.as_ref().map(|operator| if matches!(operator, OperatorAuth::Socket) { "socket" } else { "token" }),
         public: app.context.public_reads,
-        shows_addresses: app.shows_addresses(Caller { role: operator.as_ref().map(OperatorAuth::role) }),
+        shows_addresses: app.shows_addresses(caller),
+        key: caller.key().map(|key| key.to_string()),
+        wants_key: hides_some && app.context.role == Role::Super,
         // Other nodes have a copy of the directory, with an old time.
         time_ms: directory.as_ref().filter(|_| app.context.role == Role::Super).map(|directory| directory.time_ms),
         cluster: directory.map(|directory| directory.cluster),

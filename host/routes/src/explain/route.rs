@@ -59,7 +59,15 @@ pub async fn explain(
     let work = move || {
         let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        match crate::explain::explain(&group, &store, node, round, &outlook, (&warnings, &refused), shows_addresses) {
+        match crate::explain::explain(
+            &group,
+            &store,
+            node,
+            round,
+            &outlook,
+            (&warnings, &refused),
+            (shows_addresses, caller),
+        ) {
             Ok(body) => Ok(ReadResponse { freshness, applied, body }),
             Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
                 Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))

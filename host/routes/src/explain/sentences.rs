@@ -173,6 +173,7 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
     text.extend(payment(explanation, background));
     let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());
+    let address = address.filter(|address| *address != kernel::points::address::PayoutAddress::HIDDEN);
     text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
     let paid_out = Some(explanation.now.paid_out).filter(|points| *points > 0);
     text.extend(paid_out.map(|points| Sentence::from(format!("Payouts have paid {points} of its points so far."))));

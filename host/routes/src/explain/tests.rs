@@ -129,7 +129,16 @@ impl Run {
         let outlooks = projection.map(|projection| projection.run(&self.cluster.policy, || rounds.next().is_some()));
         let outlook = outlooks.and_then(|mut outlooks| outlooks.remove(node)).unwrap_or_default();
         let refused = supernode::refused_members::RefusedMembers::default();
-        explain(state, &self.store, *node, Some(state.meta.settled), &outlook, (warnings, &refused), true).unwrap()
+        explain(
+            state,
+            &self.store,
+            *node,
+            Some(state.meta.settled),
+            &outlook,
+            (warnings, &refused),
+            (true, rest::access::Caller::default()),
+        )
+        .unwrap()
     }
 
     /// The sentences, after a line that identifies the case.

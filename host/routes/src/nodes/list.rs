@@ -156,7 +156,10 @@ impl Row<'_> {
 impl NodesQuery {
     /// Whether the row matches the filters. This runs before a view is created, because most rows may not match.
     pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
-        if self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row.name())) {
+        let is_own = |key| matches!(row, Row::Member(member) if member.belongs_to(node, key));
+        if !observations.only_about.is_none_or(is_own)
+            || self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row.name()))
+        {
             return false;
         }
         let (standing, owner) = match row {

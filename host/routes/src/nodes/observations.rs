@@ -34,6 +34,9 @@ pub struct Observations {
     pub now_ms: u64,
     /// Whether the client may see addresses.
     pub shows_addresses: bool,
+    pub caller: Caller,
+    /// The key whose nodes alone the client may see.
+    pub only_about: Option<NodeId>,
     /// The checks of the last settled round.
     pub checked: Option<Arc<CheckedRound>>,
     pub pool: PoolCache,
@@ -54,6 +57,8 @@ impl Observations {
             announced: part.announced.current(),
             now_ms: part.group.now_ms(),
             shows_addresses: app.shows_addresses(caller),
+            caller,
+            only_about: caller.only_about(app),
             checked: part.checks.latest(),
             pool: app.caches.pool.clone(),
         })
@@ -91,6 +96,7 @@ impl Observations {
             now_ms: self.now_ms,
             same_key: stream.and_then(|stream| stream.same_key),
             shows_addresses: self.shows_addresses,
+            hides_payout_address: !self.caller.sees_payout_address(node, state),
             accepted_versions: state.members.get(node).and_then(|member| version_mismatch(state, member)),
             in_pool: false,
             checks: None,

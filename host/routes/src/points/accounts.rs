@@ -20,6 +20,8 @@ pub enum AccountOwner {
 }
 
 impl PathValue for AccountOwner {
+    const NAMES_KEY: bool = true;
+
     fn read(text: &str) -> Result<Self, Problem> {
         if text == "treasury" {
             return Ok(Self::Treasury);

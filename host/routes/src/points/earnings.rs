@@ -20,12 +20,14 @@ use kernel::members::Member;
 use kernel::members::owner::past::PastOwner;
 use kernel::points::payout::Payout;
 use kernel::{NodeId, RoundId};
+use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;
 use store::{Earner, Store, StoreError};
 use utoipa::IntoParams;
 
 use crate::App;
+use crate::access::own::{OwnNodes, not_own};
 use crate::csv_file::{self, Format};
 use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_nodes};
@@ -81,6 +83,7 @@ pub struct EarningsQuery {
         (status = 404, description = "unknown_node")))]
 pub async fn earnings(
     State(app): State<App>,
+    caller: Caller,
     headers: HeaderMap,
     QueryParams(query): QueryParams<EarningsQuery>,
 ) -> Result<Response, Problem> {
@@ -88,11 +91,15 @@ pub async fn earnings(
     let calendar = Calendar::parse(query.by.unwrap_or_default(), query.tz.as_deref(), period, now_ms)?;
     let selection = Selection::parse(&query)?;
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let nodes = selection.find(&app, freshness).await?;
+    let own = OwnNodes::of_address_reader(&app, caller).await?;
+    if matches!((&selection, caller.only_about(&app)), (Selection::Owner(owner), Some(key)) if *owner != key) {
+        return Err(not_own());
+    }
+    let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
     let payouts = app.read(freshness, move |state| payments::payouts_between(state, start, end)).await?.body;
-    let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts };
+    let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, own };
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
     let answer = move |store: &Store| Ok(request.answer(store)?.and_then(|earnings| render(&earnings, owner, format)));
@@ -132,10 +139,13 @@ impl<'a> Selection<'a> {
     }
 
     /// The nodes, each once, ordered by name and key.
-    async fn find(&self, app: &App, freshness: Freshness) -> Result<Vec<Node>, Problem> {
+    async fn find(&self, app: &App, freshness: Freshness, only: Option<&OwnNodes>) -> Result<Vec<Node>, Problem> {
         let mut nodes = match self {
             Self::Keys(texts) => {
-                let keys = find_nodes(app, Origin::Query("keys"), texts).await?;
+                let keys: Vec<NodeId> = match only {
+                    Some(own) => texts.iter().map(|text| own.find(text)).collect::<Result<_, _>>()?,
+                    None => find_nodes(app, Origin::Query("keys"), texts).await?,
+                };
                 let read = move |state: &Cluster| {
                     let keys: BTreeSet<_> = keys.iter().map(|key| current_key(key, state)).collect();
                     keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()
@@ -204,6 +214,8 @@ pub struct Request {
     pub has_start: bool,
     /// The payouts that may have rows of the nodes.
     pub payouts: Vec<Payout>,
+    /// The nodes whose payout addresses alone the client may see; `None` = all.
+    pub own: Option<OwnNodes>,
 }
 
 impl Request {
@@ -232,7 +244,9 @@ impl Request {
             );
         }
         let sums = store.earnings_within(&earners, &times, &self.calendar.edges_ms)?;
-        let Some((sums, payouts)) = sums.zip(payments::read(store, &self.payouts, &keys, self.owner)?) else {
+        let Some((sums, payouts)) =
+            sums.zip(payments::read(store, &self.payouts, &keys, self.owner, self.own.as_ref())?)
+        else {
             let detail = "these periods have too many single rounds or movements for one answer";
             let hint = "use a shorter time between `from` and `to`, or fewer nodes";
             return Ok(Err(Problem::new(Code::BadQuery, detail).hint(hint)));

@@ -68,6 +68,11 @@ impl Member {
         Some(self.profile.owner()?.key.as_ref()?.key)
     }
 
+    /// Whether `key` is the member's own, which is `node`, or that of its owner.
+    pub fn belongs_to(&self, node: &NodeId, key: NodeId) -> bool {
+        *node == key || self.owner_key() == Some(key)
+    }
+
     /// Its latest earlier keys, oldest first, each with the time of its replacement in ms since 1970.
     pub fn former_keys(&self) -> &[(NodeId, u64)] {
         self.profile.owner().and_then(|owner| owner.former_keys.as_deref()).unwrap_or_default()

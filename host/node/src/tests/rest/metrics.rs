@@ -272,7 +272,7 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         cluster: "lab".into(),
         streams_all: true,
         complete_until_ms: Arc::new(AtomicU64::new(1)),
-is_refused: watch::Sender::new(false),
+        is_refused: watch::Sender::new(false),
     };
     let records =
         RecordsPart { store: watch::channel(Some(store)).1, sync: watch::channel(Some(sync)).1, ..no_records() };
@@ -342,7 +342,7 @@ async fn a_bootstrap_node_exports_its_own_metrics() {
         supers: Vec::new(),
         validators: ValidatorSet::default(),
         ancestors: Vec::new(),
-closed: false,
+        closed: false,
     };
     assert_metrics(&bootstrap(Some(Arc::new(directory))), &[&BOOTSTRAP]).await;
 }

@@ -16,6 +16,7 @@ mod explain;
 mod forecast;
 mod idempotency;
 mod inputs;
+mod key_tokens;
 mod keys;
 mod lists;
 mod metrics;

@@ -308,6 +308,8 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         announced: BTreeMap::new(),
         now_ms: 0,
         shows_addresses: false,
+        caller: rest::access::Caller::default(),
+        only_about: None,
         checked: None,
         pool: PoolCache::default(),
     };

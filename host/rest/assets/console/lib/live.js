@@ -4,7 +4,7 @@
 
 import { get, request, token } from "./api.js";
 import { readEvents } from "./event-stream.js";
-import { checkSession, isLocked, session } from "./session.js";
+import { checkSession, isLocked, isOwnOnly, session } from "./session.js";
 import { createStore } from "./store.js";
 
 /** Records and claims are left out, because there can be thousands per second. */
@@ -88,7 +88,7 @@ async function follow(signal, onOpen) {
 
 function connect(onOpen) {
   disconnect();
-  if (document.hidden || !canRead()) return;
+  if (document.hidden || !canRead() || isOwnOnly(session.get())) return;
   stream = new AbortController();
   const { signal } = stream;
   // The next read of the status reports why the stream has ended.
@@ -104,7 +104,9 @@ async function readStatus() {
   const options = { timeoutMs: STATUS_TIMEOUT_MS };
   try {
     await checkSession(options);
-    const data = canRead() && (await get("v1/status", options));
+    const who = session.get();
+    const data =
+      canRead() && (isOwnOnly(who) ? { cluster: who.cluster, time_ms: who.time_ms } : await get("v1/status", options));
     // The user can sign out during the request.
     status.set(data && canRead() ? { data, readMs: Date.now() } : {});
   } catch (error) {

@@ -8,12 +8,14 @@ const ROLES = ["auditor", "operator", "admin"];
 /** Most public reads ignore the token, so only a new check notices that it has expired or was revoked. */
 const CHECK_GAP_MS = 4_000;
 
-/** `/v1/whoami`, as `{ name, role, expires_ms, public, shows_addresses }`; null until the node has answered. */
+/** `/v1/whoami`, as `{ name, role, key, expires_ms, public, shows_addresses }`; null until the node has answered. */
 export const session = createStore(null);
 let checkedMs = 0;
 
 /** Whether the node shows nothing until somebody signs in. */
-export const isLocked = (who) => Boolean(who && !who.public && !who.role);
+export const isLocked = (who) => Boolean(who && !who.public && !who.role && !who.key);
+/** Whether the node shows only the nodes of the key that has signed the token. */
+export const isOwnOnly = (who) => Boolean(who?.key && !who.public);
 export const hasRole = (who, role) => ROLES.indexOf(who?.role) >= ROLES.indexOf(role);
 export const useRole = (role) => hasRole(useStore(session), role);
 

@@ -4,7 +4,7 @@ import { html } from "../vendor/preact.js";
 import { ROOT, rejection } from "../lib/api.js";
 import { time } from "../lib/format.js";
 import { status, streaming } from "../lib/live.js";
-import { isLocked, session } from "../lib/session.js";
+import { isLocked, isOwnOnly, session } from "../lib/session.js";
 import { createSavedStore, useStore } from "../lib/store.js";
 import { Notice, Select } from "./basics.js";
 import { Dialogs, openSignIn } from "./dialog.js";
@@ -48,7 +48,9 @@ export function Shell({ role, name, sections, current, children }) {
     : html`
       <${RejectionNotice}>${signInButton}<button onClick=${() => rejection.set(null)}>Dismiss</button><//>
       <${Staleness} ...${node} />${children}`;
-  const isListed = (section) => section === current || !section.isListed || section.isListed(node.data, who);
+  const isListed = (section) =>
+    section === current ||
+    (isOwnOnly(who) ? section.path === "my-nodes" : !section.isListed || section.isListed(node.data, who));
   return html`
     <header>
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
@@ -58,9 +60,9 @@ export function Shell({ role, name, sections, current, children }) {
       </a>
       <${Navigation} sections=${locked ? [] : sections.filter(isListed)} current=${current} />
       <div class="actions">
-        ${!locked && html`<${ConnectionState} error=${node.error} />`}
+        ${!locked && !isOwnOnly(who) && html`<${ConnectionState} error=${node.error} />`}
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
-        ${who?.role ? html`<${SignedIn} />` : signInButton}
+        ${who?.role || who?.key ? html`<${SignedIn} />` : signInButton}
       </div>
     </header>
     <main tabindex="-1" class=${node.error ? "offline" : ""}>${content}</main>

@@ -1,8 +1,8 @@
 // Signing in, and who is signed in.
 
 import { html } from "../vendor/preact.js";
-import { Problem, rejection } from "../lib/api.js";
-import { time } from "../lib/format.js";
+import { Problem, get, rejection } from "../lib/api.js";
+import { short, time } from "../lib/format.js";
 import { session, signIn, signOut } from "../lib/session.js";
 import { useStore } from "../lib/store.js";
 import { Notice, withCode } from "./basics.js";
@@ -10,7 +10,7 @@ import { Form } from "./form.js";
 
 const SOURCE_ON_SUPERS =
   "Use your token from `pingward operators add`, or the file `admin.token` in this super's data folder; " +
-  "`pingward demo` shows it in its terminal.";
+  "`pingward demo` shows it in its terminal. Owners get one from `pingward owner token`.";
 const SOURCE_ELSEWHERE = "The token is in the file `admin.token` in this node's data folder.";
 
 /** Says why the page has signed out, if the node has rejected the token. */
@@ -30,10 +30,14 @@ export function SignIn({ nodeRole = "super", cancel, done }) {
     const bearer = values.token.trim();
     // A header cannot carry other characters.
     if (!/^[!-~]+$/.test(bearer)) {
-      throw new Problem({ detail: "This is not a token", hint: "Paste only the token: it has 64 hex digits." });
+      throw new Problem({ detail: "This is not a token", hint: "Paste only the token: it has no spaces." });
     }
     await signIn(bearer);
     done?.();
+    const { key } = session.get();
+    if (!key) return;
+    const isOwner = (await get(`v1/nodes?limit=1&owner=${key}`)).nodes.length > 0;
+    location.hash = `#/my-nodes?${isOwner ? "owner" : "keys"}=${key}`;
   }
   return html`<${Form} submit=${submit} cancel=${cancel} label="Sign in">
     <${RejectionNotice} />
@@ -55,7 +59,8 @@ export const SignInPage = ({ nodeRole }) => html`<section class="card sign-in">
 </section>`;
 
 export function SignedIn() {
-  const { name, role, expires_ms: expiresMs } = useStore(session);
+  const { key, expires_ms: expiresMs, ...operator } = useStore(session);
+  const { name, role } = key ? { name: short(key), role: "own nodes" } : operator;
   const validity = expiresMs ? `valid until ${time(expiresMs)}` : "does not expire";
   return html`<div class="signed-in">
     <span class="identity" title="${name ?? "The admin token"}: ${validity}"><strong>${name ?? "admin token"}</strong><small>${role}</small></span>

@@ -8,6 +8,7 @@ use kernel::{NodeId, State};
 use store::{Store, StoreError};
 
 use super::MAX_SUMS;
+use crate::access::own::OwnNodes;
 
 /// The payouts that have points of a time, or were closed in it.
 pub(super) fn payouts_between(state: &State, from_ms: u64, to_ms: u64) -> Vec<Payout> {
@@ -31,14 +32,18 @@ pub(super) fn read(
     payouts: &[Payout],
     nodes: &BTreeSet<NodeId>,
     owner: Option<NodeId>,
+    own: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
     let is_wanted = |row: &PayoutRow| owner.zip(row.owner).map_or_else(|| nodes.contains(&row.node), |(a, b)| a == b);
     let keys: BTreeSet<_> = nodes.iter().copied().chain(owner).collect();
     let (mut payments, mut count) = (Vec::new(), 0);
     for payout in payouts {
         let mut groups = BTreeMap::<(String, bool), Vec<PayoutRow>>::new();
-        for (position, row) in store.payout_rows_of(payout, &keys)?.into_iter().filter(|(_, row)| is_wanted(row)) {
+        for (position, mut row) in store.payout_rows_of(payout, &keys)?.into_iter().filter(|(_, row)| is_wanted(row)) {
             count += 1;
+            if let Some(own) = own {
+                own.hide_address(&mut row);
+            }
             groups.entry((row.address.as_str().into(), payout.is_returned(position))).or_default().push(row);
         }
         if count > MAX_SUMS {

@@ -11,16 +11,18 @@ use kernel::NodeId;
 use kernel::base::plain;
 use kernel::base::text::trim_copied;
 use kernel::points::payout::{Payout, PayoutRow};
+use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::MAX_PAGE_ITEMS;
-use store::Seek;
+use store::{Seek, Store};
 
 use super::{find, read_all_rows, read_rows};
 use crate::App;
+use crate::access::own::{OwnNodes, not_own};
 use crate::csv_file::{self, Format};
 use crate::path::PathParam;
-use crate::response::ReadResponse;
+use crate::response::{Freshness, ReadResponse};
 use crate::sorted::{SortValue, parse_sort};
 
 list_query! {
@@ -43,6 +45,9 @@ list_query! {
 ///
 /// For cumulative amounts, add up the rows of all payouts up to this one's `number` by address, without returned ones.
 /// A file has the column `amount` if the payout has a price, and `returned` if it has returned rows.
+///
+/// With `payouts.hide_addresses`, the addresses of others are `hidden`, and only operators get the file. In a private
+/// network, a key token gets only its own rows.
 #[utoipa::path(get, path = "/v1/payouts/{name}/rows", operation_id = "payout_rows", tag = "read",
     params(("name" = String, Path, description = "Name of the payout"), RowsQuery),
     responses((status = 200, description = "With `format=csv`: all rows as a file",
@@ -51,6 +56,7 @@ list_query! {
 pub async fn rows(
     State(app): State<App>,
     PathParam(name): PathParam<String>,
+    caller: Caller,
     headers: HeaderMap,
     QueryParams(query): QueryParams<RowsQuery>,
 ) -> Result<Response, Problem> {
@@ -65,7 +71,17 @@ pub async fn rows(
     if is_csv && is_selection {
         return Err(Problem::new(Code::BadQuery, "a CSV file has all rows: `search` and `sort` are not allowed"));
     }
-    let ReadResponse { freshness, applied, body: payout } = find(&app, name, query.level()).await?;
+    let found = find(&app, name, query.level()).await;
+    let own = OwnNodes::of_address_reader(&app, caller).await?;
+    if is_csv && own.is_some() {
+        let problem = Problem::new(Code::NoToken, "the file has the addresses of all members, which are not public");
+        return Err(problem.hint("use an operator's token; `pingward earnings` shows your own payouts"));
+    }
+    let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());
+    // Anybody can create a key, so one without nodes or rows must learn nothing.
+    let is_stranger = only_own.is_some_and(OwnNodes::is_empty);
+    let ReadResponse { freshness, applied, body: payout } =
+        found.map_err(|problem| if is_stranger { not_own() } else { problem })?;
     if is_csv {
         let name = payout.name.clone();
         let read = move |start| read_csv(app.clone(), payout.clone(), start);
@@ -74,8 +90,14 @@ pub async fn rows(
         freshness.set_header(applied, &mut response);
         return Ok(response);
     }
-    let body = if is_selection {
-        let all = read_all_rows(&app, &payout).await?;
+    let body = if is_selection || only_own.is_some() {
+        let all = match only_own {
+            Some(own) => read_own_rows(&app, &payout, own).await?,
+            None => hide_addresses(read_all_rows(&app, &payout).await?, own.as_ref()).into_iter().enumerate().collect(),
+        };
+        if is_stranger && all.is_empty() {
+            return Err(not_own());
+        }
         let answer = move || {
             let found = select(all, query.search.as_deref().unwrap_or_default(), is_descending);
             let (places, links) = page(seek, limit, found.len());
@@ -86,19 +108,40 @@ pub async fn rows(
         app.capacity.lists.run(app.capacity_timeout(), answer).await?
     } else {
         let (positions, links) = page(seek, limit, payout.paid.members as usize);
-        let rows = view_rows(&app, &payout, positions).await?;
+        let rows = view_rows(&app, &payout, positions, own.as_ref()).await?;
         PayoutRows { payout: PayoutView::of(&payout), rows, total: None, links }
     };
     Ok(ReadResponse { freshness, applied, body }.into_response())
 }
 
-async fn view_rows(app: &App, payout: &Payout, positions: Range<usize>) -> Result<Vec<PayoutRowView>, Problem> {
-    let rows = read_rows(app, payout.number, positions.clone()).await?;
+async fn read_own_rows(app: &App, payout: &Payout, own: &OwnNodes) -> Result<Vec<(usize, PayoutRow)>, Problem> {
+    let (payout, keys) = (payout.clone(), own.keys().collect());
+    let read = move |store: &Store| store.payout_rows_of(&payout, &keys);
+    let mut rows = app.history(Freshness::LOCAL, read, |rows, _| rows).await?.body;
+    rows.retain(|(_, row)| own.has_row(row));
+    Ok(rows)
+}
+
+/// This comes before a search, which would otherwise reveal the addresses.
+fn hide_addresses(mut rows: Vec<PayoutRow>, own: Option<&OwnNodes>) -> Vec<PayoutRow> {
+    if let Some(own) = own {
+        rows.iter_mut().for_each(|row| own.hide_address(row));
+    }
+    rows
+}
+
+async fn view_rows(
+    app: &App,
+    payout: &Payout,
+    positions: Range<usize>,
+    own: Option<&OwnNodes>,
+) -> Result<Vec<PayoutRowView>, Problem> {
+    let rows = hide_addresses(read_rows(app, payout.number, positions.clone()).await?, own);
     Ok(positions.zip(&rows).map(|(position, row)| PayoutRowView::of(payout, position, row)).collect())
 }
 
 /// The rows that a search finds, each with its position. They are sorted by name if a direction is given.
-fn select(rows: Vec<PayoutRow>, search: &str, is_descending: Option<bool>) -> Vec<(usize, PayoutRow)> {
+fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<bool>) -> Vec<(usize, PayoutRow)> {
     let search = trim_copied(search).to_lowercase();
     let has_key = |key: &NodeId| key.to_string().starts_with(&search);
     let is_found = |row: &PayoutRow| {
@@ -106,7 +149,7 @@ fn select(rows: Vec<PayoutRow>, search: &str, is_descending: Option<bool>) -> Ve
             || has_key(&row.node)
             || row.owner.as_ref().is_some_and(has_key)
     };
-    let mut found: Vec<_> = rows.into_iter().enumerate().filter(|(_, row)| is_found(row)).collect();
+    let mut found: Vec<_> = rows.into_iter().filter(|(_, row)| is_found(row)).collect();
     if let Some(is_descending) = is_descending {
         // Rows without a name come last in both directions.
         found.sort_by_cached_key(|(_, row)| (row.name.is_empty() != is_descending, SortValue::of_name(&row.name)));
@@ -144,7 +187,7 @@ fn needed<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item =
 async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Part<usize>, Problem> {
     let count = payout.paid.members as usize;
     let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
-    let rows = view_rows(&app, &payout, start..end).await?;
+    let rows = view_rows(&app, &payout, start..end, None).await?;
     let line = |PayoutRowView { node, name, address, points, amount, returned, .. }| {
         let [name, address] = [name.unwrap_or_default(), address].map(|text| plain::for_spreadsheet(&text));
         needed(&payout, [node, name, address, points.to_string(), amount.unwrap_or_default(), returned.to_string()])

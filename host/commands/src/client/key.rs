@@ -1,0 +1,67 @@
+//! Reads with the key of a node or owner, where a super shows more to that key than to others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::key_token::KeyToken;
+use http::Method;
+use net::keys::NodeKey;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use super::ApiClient;
+use super::response::{collect, decode, parse_response};
+use super::signed::SIGNED_VALIDITY_MS;
+use crate::failure::Failure;
+use crate::signed::Signer;
+
+/// A token is replaced after half of its life.
+const RENEW_AFTER: Duration = Duration::from_millis(SIGNED_VALIDITY_MS / 2);
+
+/// When the super was last asked, and the token if it wants one.
+type Latest = Option<(Instant, Option<String>)>;
+
+/// A key, and its token for one super. Clones share the token.
+#[derive(Clone, Debug)]
+pub(super) struct ReaderKey {
+    key: Arc<NodeKey>,
+    latest: Arc<Mutex<Latest>>,
+}
+
+/// The part of `/v1/whoami` that a token needs. Older supers want no key.
+#[derive(Deserialize)]
+struct Wanted {
+    wants_key: bool,
+    cluster: String,
+    time_ms: u64,
+}
+
+/// The text of a token with which a key reads in a cluster.
+pub(crate) fn key_token(key: &NodeKey, cluster: &str, expires_ms: u64) -> String {
+    KeyToken::new(key.id(), cluster, expires_ms, |payload_type, payload| key.sign(payload_type, payload)).to_string()
+}
+
+impl ApiClient {
+    /// Lets a private key sign the reads of a client that has no token.
+    pub(crate) fn reading_as(self, signer: &Signer) -> Self {
+        let Signer::Key(key) = signer else { return self };
+        Self { key: Some(ReaderKey { key: Arc::new(NodeKey::clone(key)), latest: Arc::default() }), ..self }
+    }
+
+    /// The token for a read; `None` without a key, or if the super shows everything without one.
+    pub(super) async fn current_key_token(&self) -> Result<Option<String>, Failure> {
+        let Some(ReaderKey { key, latest }) = &self.key else { return Ok(None) };
+        let known = latest.lock().clone();
+        if let Some((_, token)) = known.filter(|(asked, _)| asked.elapsed() < RENEW_AFTER) {
+            return Ok(token);
+        }
+        let response = self.send_once(Method::GET, "/v1/whoami", None, &[], None).await?;
+        let answer = parse_response(response.status().as_u16(), &collect(response).await?);
+        let wanted = answer.and_then(|answer| decode::<Wanted>(&answer)).ok().filter(|wanted| wanted.wants_key);
+        let token =
+            wanted.map(|wanted| key_token(key, &wanted.cluster, wanted.time_ms.saturating_add(SIGNED_VALIDITY_MS)));
+        *latest.lock() = Some((Instant::now(), token.clone()));
+        Ok(token)
+    }
+}

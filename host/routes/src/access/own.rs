@@ -1,0 +1,104 @@
+//! What a key may read about itself: its own account, the node that has it, and the nodes that it owns.
+
+use std::collections::BTreeMap;
+
+use api::problem::{Code, Problem};
+use kernel::members::Member;
+use kernel::members::admission::AdmissionError;
+use kernel::points::address::PayoutAddress;
+use kernel::points::payout::PayoutRow;
+use kernel::{IdPrefix, NodeId, State};
+use rest::access::Caller;
+use rest::short_ids::single;
+
+use crate::App;
+use crate::response::Freshness;
+
+/// The nodes of a key. The default has none, and stands for a client without a key.
+#[derive(Clone, Debug, Default)]
+pub struct OwnNodes {
+    key: Option<NodeId>,
+    /// The name of each node, by its current key.
+    names: BTreeMap<NodeId, String>,
+    /// The current owner of each node, by its current and its earlier keys.
+    owners: BTreeMap<NodeId, Option<NodeId>>,
+}
+
+impl OwnNodes {
+    /// The nodes to which the client's reads are limited; `None` if it may read about all.
+    pub async fn of_reader(app: &App, caller: Caller) -> Result<Option<Self>, Problem> {
+        match caller.only_about(app) {
+            Some(key) => Self::read(app, key).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The nodes whose payout addresses alone the client may see; `None` if it may see all.
+    pub async fn of_address_reader(app: &App, caller: Caller) -> Result<Option<Self>, Problem> {
+        if caller.is_operator() || !app.read(Freshness::LOCAL, State::hides_payout_addresses).await?.body {
+            return Self::of_reader(app, caller).await;
+        }
+        match caller.key() {
+            Some(key) => Self::read(app, key).await.map(Some),
+            None => Ok(Some(Self::default())),
+        }
+    }
+
+    async fn read(app: &App, key: NodeId) -> Result<Self, Problem> {
+        let add = move |own: &mut Self, node: &NodeId, member: &Member, _: &State| {
+            if member.belongs_to(node, key) {
+                own.names.insert(*node, member.profile.name.clone());
+                let keys = member.former_keys().iter().map(|(former, _)| *former).chain([*node]);
+                own.owners.extend(keys.map(|key| (key, member.owner_key())));
+            }
+        };
+        // Routes lead from a replaced key to its successor, but such a key may have been stolen.
+        let finish = move |own: Self, state: &State| match state.check_key(&key) {
+            Err(replaced @ AdmissionError::Replaced(_)) => Err(Problem::from(replaced)),
+            Err(_) | Ok(()) => Ok(own),
+        };
+        app.fold_members(Freshness::LOCAL, Self { key: Some(key), ..Self::default() }, add, finish).await?.body
+    }
+
+    /// Whether the key is no node and owns none.
+    pub fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
+    /// The key itself, and all keys of its nodes.
+    pub fn keys(&self) -> impl Iterator<Item = NodeId> {
+        self.owners.keys().copied().chain(self.key)
+    }
+
+    /// Finds one of these nodes by its key, its first digits or its name. The error does not tell whether another node
+    /// has them.
+    pub fn find(&self, text: &str) -> Result<NodeId, Problem> {
+        if let Ok(key) = NodeId::parse(text) {
+            return (self.key == Some(key) || self.owners.contains_key(&key)).then_some(key).ok_or_else(not_own);
+        }
+        let prefix = IdPrefix::parse(text).map(|prefix| prefix.keys());
+        let by_digits = self.keys().filter(|key| prefix.as_ref().is_some_and(|keys| keys.contains(key)));
+        let by_name = self.names.iter().filter(|(_, name)| *name == text.trim()).map(|(key, _)| *key);
+        single(by_digits.chain(by_name).collect(), not_own, || (Code::BadQuery, "several of your nodes match".into()))
+    }
+
+    /// Whether a row of a payout is the key's own. It stays with the owner that it has paid.
+    pub fn has_row(&self, row: &PayoutRow) -> bool {
+        let is_of_node = |owner: &Option<NodeId>| row.owner.is_none() || row.owner == *owner;
+        self.key == Some(row.owner.unwrap_or(row.node)) || self.owners.get(&row.node).is_some_and(is_of_node)
+    }
+
+    /// Hides the address of a row that is not the key's own.
+    pub fn hide_address(&self, row: &mut PayoutRow) {
+        if !self.has_row(row) {
+            row.address = PayoutAddress::hidden();
+        }
+    }
+}
+
+/// The error for a key that asks about something else than itself.
+pub fn not_own() -> Problem {
+    Problem::new(Code::NoToken, "in this private network, a key reads only about itself and its nodes")
+        .hint("use the key of that node or of its owner, or an operator's token")
+        .with("needs", "auditor")
+}
