@@ -116,7 +116,7 @@ impl World {
     }
 
     /// The number of the request for an operation that lacks approvals.
-    fn request(&mut self, operation: &Operation) -> u64 {
+    fn ask_approvers(&mut self, operation: &Operation) -> u64 {
         let reply = self.operate("", operation.clone()).reply;
         let Err(Rejection::Approval(ApprovalError::Requested { number, .. })) = reply else { panic!("{reply:?}") };
         number
@@ -154,18 +154,18 @@ fn an_approval_lets_exactly_its_change_pass_once() {
     ] {
         let mut world = World::with_keys(&[1]);
         world.require_all();
-        let number = world.request(&approved);
+        let number = world.ask_approvers(&approved);
         let fields = world.signed_fields(number);
         (0..2).for_each(|_| drop(world.submit(CHANGE_APPROVAL_TYPE, &[11], &fields).unwrap()));
         assert!(world.submit(CHANGE_APPROVAL_TYPE, &[9], &fields).is_err());
         assert!(world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields.replace("[\"", "[\"x")).is_err());
-        assert_eq!(world.request(&approved), number);
+        assert_eq!(world.ask_approvers(&approved), number);
         world.submit(CHANGE_APPROVAL_TYPE, &[12], &fields).unwrap();
-        assert_ne!(world.request(&other), number);
-        (100..120).for_each(|points| assert_ne!(world.request(&compensation(points)), number));
+        assert_ne!(world.ask_approvers(&other), number);
+        (100..120).for_each(|points| assert_ne!(world.ask_approvers(&compensation(points)), number));
         world.operate("", approved).reply.unwrap();
 
-        assert_ne!(world.request(&compensation(5)), number);
+        assert_ne!(world.ask_approvers(&compensation(5)), number);
         let replayed = world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields);
         assert_eq!(replayed, Err(Rejection::Approval(ApprovalError::UnknownRequest)));
     }
@@ -185,10 +185,10 @@ fn an_approval_ends_with_its_signers_its_week_or_a_changed_address() {
     for event in events {
         let mut world = World::with_keys(&[1]);
         world.require_all();
-        let number = world.request(&close);
+        let number = world.ask_approvers(&close);
         world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &world.signed_fields(number)).unwrap();
         event(&mut world);
-        world.request(&close);
+        world.ask_approvers(&close);
     }
 }
 
@@ -203,26 +203,26 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
             (Price::new(Basis::Rate, rate, Decimals::new(2)).ok(), world.state.payout_digest(until.as_ref()));
         PayoutRequest { price, until, digest, ..PayoutRequest::new("march", 0) }.into_operation()
     };
-    let number = world.request(&close(&world, "0.5", now_ms));
+    let number = world.ask_approvers(&close(&world, "0.5", now_ms));
     let fields = world.signed_fields(number);
     assert!(fields.contains("price: 0.5 for each point") && fields.contains("20 to bank 1"), "{fields}");
     world.settle(&SimulatedRound::default());
     world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields).unwrap();
-    assert_ne!(world.request(&close(&world, "5", now_ms)), number);
-    assert_ne!(world.request(&close(&world, "0.5", now_ms - 1)), number);
+    assert_ne!(world.ask_approvers(&close(&world, "5", now_ms)), number);
+    assert_ne!(world.ask_approvers(&close(&world, "0.5", now_ms - 1)), number);
     world.operate("", close(&world, "0.5", now_ms)).reply.unwrap();
 
     let rows = vec![(0, world.stored_rows.payout_rows[&1][0].clone())];
     let back = Operation::ReturnPayout { name: "march".into(), rows };
-    let number = world.request(&back);
+    let number = world.ask_approvers(&back);
     world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &world.signed_fields(number)).unwrap();
     world.operate("", back).reply.unwrap();
     assert_eq!(world.state.paid_points(), Points::ZERO);
 
     let without_cut_off = PayoutRequest::new("april", 0).into_operation();
-    let number = world.request(&without_cut_off);
+    let number = world.ask_approvers(&without_cut_off);
     world.settle(&SimulatedRound::default());
-    assert_eq!(world.request(&without_cut_off), number);
+    assert_eq!(world.ask_approvers(&without_cut_off), number);
 }
 
 #[test]
@@ -230,8 +230,8 @@ fn the_config_file_needs_approvals_too() {
     let mut world = World::with_keys(&[]);
     world.require_all();
     world.operate("", Operation::ApplyFileSettings(Vec::new())).reply.unwrap();
-    let number = world.request(&Operation::ApplyFileSettings(interval("5000")));
-    assert_eq!(world.request(&Operation::ChangeSettings(interval("5000"))), number);
+    let number = world.ask_approvers(&Operation::ApplyFileSettings(interval("5000")));
+    assert_eq!(world.ask_approvers(&Operation::ChangeSettings(interval("5000"))), number);
 }
 
 #[test]
