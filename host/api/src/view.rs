@@ -29,6 +29,7 @@ mod policies;
 mod reach;
 mod records;
 mod reliability;
+mod restore;
 mod rules;
 mod settings;
 mod shadow;
@@ -87,6 +88,7 @@ pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
     ReliabilityView, UptimeView,
 };
+pub use restore::{ChangesAfterBackup, RestoreStatus, RestoreView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;

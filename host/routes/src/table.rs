@@ -75,6 +75,8 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Auditor: cluster::members, Admin: cluster::add),
     || routes!(Auditor: cluster::state),
     || routes!(Auditor: cluster::backup::backup),
+    || routes!(Auditor: cluster::restore::status),
+    || routes!(Admin: cluster::restore::confirm),
     || routes!(Admin: cluster::remove),
     || routes!(Admin: cluster::promote),
     || routes!(Admin: cluster::time::rewind),

@@ -58,7 +58,7 @@ fn read(disk: &Disk, kind: FileKind) -> Result<Inspection, StoreError> {
     }
 }
 
-fn check_unused(path: &Path) -> Result<(), StoreError> {
+pub(crate) fn check_unused(path: &Path) -> Result<(), StoreError> {
     let failed = |source| StoreError::CannotOpen { path: path.to_owned(), source };
     match File::open(path).map_err(failed)?.try_lock_shared() {
         Ok(()) => Ok(()),

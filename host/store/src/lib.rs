@@ -45,6 +45,7 @@ mod since;
 mod snapshot;
 mod spool;
 mod statement_limits;
+mod stopped;
 mod tables;
 mod usage;
 
@@ -82,6 +83,7 @@ pub use since::Since;
 pub use snapshot::Backup;
 pub use spool::{Spool, SpoolLocation};
 pub use statement_limits::StatementLimits;
+pub use stopped::StoppedSuper;
 pub use usage::TableUsage;
 
 /// Size of the page cache, in bytes. It speeds up commits and reads of history. Reads of the state do not need it,

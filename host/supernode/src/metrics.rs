@@ -394,6 +394,8 @@ impl Health {
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
         let help = "Members that this super refuses for capacity, and that answer no other super";
         series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
+        let help = "1 while a restore from a backup waits for an admin's confirmation";
+        series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.is_restore_unconfirmed)));
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());
         series.add_seconds("settled_age", "Time since this super last received a settled round", age);
         let help = "Difference between this clock and the cluster's time; 0 within the tolerance";

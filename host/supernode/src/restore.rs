@@ -2,7 +2,7 @@
 //!
 //! The file is written under a temporary name and renamed once it is complete, so a folder contains the whole
 //! cluster or none. The restored state has no log. The first start creates one, for a group that contains only this
-//! super.
+//! super. What followed the backup is read from the previous data folder, if that has survived.
 
 use std::fs::File;
 use std::io;
@@ -10,11 +10,28 @@ use std::path::{Path, PathBuf};
 
 use api::problem::{Problem, ProblemView};
 use config::{Config, Role, Storage};
-use kernel::{ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Restore, RoundId, Super};
+use kernel::supers::restore::report::RestoreReport;
+use kernel::{
+    AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Operation, Restore,
+    RoundId, State, Super,
+};
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::{KeyError, NodeKey};
 use net::{files, keys};
-use store::{Backup, Disk, StatementLimits, Store, StoreError};
+use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError};
+
+/// Commands that are stored in one transaction.
+const COMMIT_ENTRIES: usize = 1_000;
+
+/// The data folder from which decisions that followed the backup are applied again.
+#[derive(Clone, Copy, Debug)]
+pub enum Previous<'a> {
+    /// The config's folder with `.old` after its name. The restore continues if that cannot be used.
+    Beside,
+    /// The restore fails if this folder cannot be used.
+    Folder(&'a Path),
+    None,
+}
 
 /// A cluster that was created from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +44,9 @@ pub struct Restored {
     pub round: RoundId,
     /// The only super of the new group.
     pub node: NodeId,
+    pub report: Option<RestoreReport>,
+    /// Why files of the previous data folder were not used.
+    pub warnings: Vec<String>,
 }
 
 /// Why a restore failed.
@@ -74,6 +94,13 @@ pub enum RestoreError {
         /// The cluster's file.
         file: PathBuf,
     },
+    /// The previous data folder cannot be read, or has no later state of the backup's cluster.
+    #[error("the previous data folder cannot be used: {why}")]
+    Previous {
+        /// Its state file.
+        file: PathBuf,
+        why: String,
+    },
     /// The node's key or data folder cannot be used.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -119,6 +146,7 @@ impl RestoreError {
             Self::Unreadable { file, .. }
             | Self::Incomplete { file, .. }
             | Self::Occupied { file }
+            | Self::Previous { file, .. }
             | Self::Read { file, .. }
             | Self::Write { draft: file, .. } => Some(file),
             Self::Role { config }
@@ -138,6 +166,7 @@ impl RestoreError {
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),
             Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),
             Self::Occupied { .. } => "name another node.data_dir in the config".into(),
+            Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
             Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),
             Self::Refused { problem, .. } => problem.hint.clone(),
             Self::Rename { .. } => "check the folder and the disk".into(),
@@ -162,7 +191,7 @@ pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
 }
 
 /// Creates a cluster from a backup, for the super of this config.
-pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, RestoreError> {
+pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
     if config.role != Role::Super {
         return Err(RestoreError::Role { config: config.file.clone() });
     }
@@ -184,27 +213,45 @@ pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, Re
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis).map_err(RestoreError::Random)?;
 
-    let draft = temporary_path(&state);
+    let draft = with_suffix(&state, ".restoring");
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
     let store =
         store.with_statement_limits(StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
     let last_applied = store.restore_backup(&backup).map_err(failed)?;
     let mut cluster = store.load().map_err(failed)?;
-    let index = LogIndex(last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0) + 1);
+    let mut index = last_applied.applied.map_or(0, |applied| applied.index).max(cluster.meta.applied.0);
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
-    let command =
-        Command::Restore(Box::new(Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST }));
-    let outcome = cluster.apply(index, &command);
-    if let Err(reject) = outcome.reply {
-        drop(store);
-        let _best_effort = std::fs::remove_file(&draft);
-        let problem = Box::new(Problem::from(reject).view(None));
-        return Err(RestoreError::Refused { config: config.file.clone(), problem });
-    }
-    store.commit(&[Entry { index, command }], &outcome.writes).map_err(failed)?;
+    let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
+    let mut warnings = Vec::new();
+    let written = plan_recovery(&cluster, previous, &config.data_dir, &mut warnings).and_then(|steps| {
+        let reason = "applied again after a restore";
+        let operate =
+            |operation| Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms, operation, author: None };
+        let steps = steps.into_iter().map(operate).map(Command::Operate);
+        let mut commands = std::iter::once(Command::Restore(Box::new(restore))).chain(steps).peekable();
+        while commands.peek().is_some() {
+            let (mut entries, mut writes) = (Vec::new(), Vec::new());
+            for command in commands.by_ref().take(COMMIT_ENTRIES) {
+                index += 1;
+                let outcome = cluster.apply(LogIndex(index), &command);
+                outcome.reply.map_err(|rejection| RestoreError::Refused {
+                    config: config.file.clone(),
+                    problem: Box::new(Problem::from(rejection).view(None)),
+                })?;
+                writes.extend(outcome.writes);
+                entries.push(Entry { index: LogIndex(index), command });
+            }
+            store.commit(&entries, &writes).map_err(failed)?;
+        }
+        Ok(())
+    });
     // Close the store before its file is renamed. The data is already on disk.
     drop(store);
+    if let Err(error) = written {
+        let _best_effort = std::fs::remove_file(&draft);
+        return Err(error);
+    }
     files::move_new(&draft, &state).map_err(|source| {
         if source.kind() == io::ErrorKind::AlreadyExists {
             RestoreError::Occupied { file: state.clone() }
@@ -212,11 +259,48 @@ pub fn restore(config: &Config, file: &Path, now_ms: u64) -> Result<Restored, Re
             RestoreError::Rename { file: state.clone(), source }
         }
     })?;
-    Ok(Restored { cluster: cluster.meta.cluster.clone(), from, round: cluster.meta.settled, node: key.id() })
+    let (round, report) = (cluster.meta.settled, cluster.unconfirmed_restore().cloned());
+    Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings })
 }
 
-fn temporary_path(state: &Path) -> PathBuf {
-    let mut name = state.file_name().unwrap_or_default().to_owned();
-    name.push(".restoring");
-    state.with_file_name(name)
+/// The operations that apply decisions again; none without a usable previous folder.
+fn plan_recovery(
+    backup: &State,
+    previous: Previous<'_>,
+    data_dir: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<Operation>, RestoreError> {
+    let folder = match previous {
+        Previous::None => return Ok(Vec::new()),
+        Previous::Folder(folder) => folder.to_owned(),
+        Previous::Beside => {
+            let old = with_suffix(data_dir, ".old");
+            // If an earlier restore has left that folder, `mv data data.old` moves the newer one into it.
+            let nested = old.join(data_dir.file_name().unwrap_or_default());
+            if nested.join(STATE_FILE).exists() { nested } else { old }
+        }
+    };
+    let (file, log) = (folder.join(STATE_FILE), folder.join(LOG_FILE));
+    let planned = StoppedSuper::read(&file).map_err(|error| error.to_string()).and_then(|mut later| {
+        if let Err(error) = later.apply_log(&log) {
+            warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
+        }
+        if !later.state.continues(backup) {
+            return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
+        }
+        backup.plan_recovery(&later.state, |payout| later.payout_rows(payout)).map_err(|error| error.to_string())
+    });
+    planned.or_else(|why| {
+        if matches!(previous, Previous::Folder(_)) {
+            return Err(RestoreError::Previous { file, why });
+        }
+        warnings.extend(file.exists().then(|| format!("{} was not used: {why}", folder.display())));
+        Ok(Vec::new())
+    })
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    name.push(suffix);
+    path.with_file_name(name)
 }

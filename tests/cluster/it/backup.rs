@@ -171,3 +171,52 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     assert!(listed.contains(&old_record) && !listed.contains(&new_record), "{listed}");
     followers.iter().for_each(|follower| drop(assert_good_standing(&site.api, &follower.name)));
 }
+
+#[test]
+fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, process) = start_super(folder.path(), "");
+    let follower = Site::of_follower(folder.path(), "follower-1", &site);
+    let node = follower.start();
+    assert_paid_without_strikes(&site, "follower-1");
+    site.run_ok(&["cluster", "backup", "lab.backup"]);
+    let as_owner = |arguments: &[&str]| {
+        follower.run_ok(&[&["owner"], arguments, &["--owner-key", "owner.key", "--api", &site.api]].concat())
+    };
+    follower.run_ok(&["key", "new", "owner.key"]);
+    as_owner(&["set", "--key", "node.key", "--yes"]);
+    as_owner(&["payout-address", "account-1", "--node", "follower-1"]);
+    as_owner(&["replace-key", "follower-1", "--new-key", "new.key", "--yes"]);
+    wait_for_round(&site.api, last_round(&site.api) + 2);
+    node.kill();
+    site.run_ok(&["cluster", "set", "cluster.admission", "invited", "--reason", "a test", "--yes"]);
+    site.run_ok(&["payout", "close", "march", "--yes"]);
+    let rows = get(&site.api, "/v1/payouts/march/rows")["rows"].clone();
+    let earnings = || json(&site, &["earnings", "follower-1"]).to_string();
+
+    // After a crash, only the log has the last changes.
+    process.kill();
+    std::fs::rename(site.folder.join("data"), site.folder.join("data.old")).unwrap();
+    let (code, text) = run_err(&site.folder, &["cluster", "restore", "lab.backup", "--previous", "none"]);
+    assert!(code == 1 && text.contains("--no-previous"), "{code}: {text}");
+    site.run_ok(&["cluster", "restore", "lab.backup"]);
+    let _process = site.start();
+    wait_for_round(&site.api, last_round(&site.api) + 2);
+    assert_eq!(get(&site.api, "/v1/payouts/march/rows")["rows"], rows);
+    assert_eq!(get(&site.api, "/v1/settings")["settings"]["cluster.admission"], "invited");
+    let member = &get(&site.api, "/v1/rewards")["rewards"][0];
+    assert_eq!((&member["node"], &member["earned"]), (&rows[0]["node"], &0.into()));
+    assert!(earnings().contains("march"), "{}", earnings());
+
+    let (code, text) = run_err(&site.folder, &["payout", "close", "april", "--yes"]);
+    assert!(code == 1 && text.contains("cluster confirm-restore"), "{code}: {text}");
+    let listed = site.run_ok(&["cluster", "confirm-restore", "--yes"]);
+    for line in ["payouts (1): march", "key replacements (1)", "cluster.admission = invited", "confirmed the restore"] {
+        assert!(listed.contains(line), "{listed}");
+    }
+    std::fs::rename(follower.folder.join("new.key"), follower.folder.join("node.key")).unwrap();
+    let _node = follower.start();
+    wait_until_paid_again(&site.api, "follower-1");
+    site.run_ok(&["payout", "close", "april", "--yes"]);
+    assert_eq!(json(&site, &["audit"])["result"], "confirmed");
+}

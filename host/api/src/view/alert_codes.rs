@@ -51,6 +51,7 @@ alert_codes! {
     ForgedCommand = "forged_command", EachSuper;
     ClockOff = "clock_off", EachSuper;
     TimeJumped = "time_jumped", Cluster;
+    RestoreUnconfirmed = "restore_unconfirmed", Cluster;
     RoundsSuspect = "rounds_suspect", Cluster;
     MembersRefused = "members_refused", EachSuper;
     MovesHeld = "moves_held", Cluster;

@@ -10,6 +10,7 @@ pub mod bans;
 mod change;
 pub mod cluster;
 pub mod compensate;
+mod confirm_restore;
 pub mod keys;
 pub mod operators;
 pub mod payout;

@@ -45,6 +45,8 @@ pub struct Health {
     pub clock_off_ms: Option<i64>,
     /// What the supers know about the cluster's time.
     pub time: TimeHealth,
+    /// Whether a restore from a backup waits for an admin.
+    pub is_restore_unconfirmed: bool,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -156,6 +158,12 @@ impl Health {
             all.push(alert.about(batch));
         }
         all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
+        if self.is_restore_unconfirmed {
+            all.push(AlertCode::RestoreUnconfirmed.alert(
+                "the cluster was restored from a backup, and closes no payout until an admin confirms that",
+                "`pingward cluster confirm-restore` lists what may be lost",
+            ));
+        }
         for slot in &self.held_slots {
             let hint = format!(
                 "`pingward policy accept {slot}` approves them, `pingward policy rollback {slot}` restores the \

@@ -3,18 +3,21 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use api::view::RestoreView;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::output::OutputOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{field, note};
+use commands::text::{field, note, write_note};
 use config;
 use net::cluster_time::system_time_ms;
 use net::files;
 use serde_json::json;
 use supernode::restore;
-use supernode::restore::{RestoreError, open_backup};
+use supernode::restore::{Previous, RestoreError, open_backup};
+
+use super::confirm_restore::report_text;
 
 /// Write the cluster's state, settings and history to a file
 ///
@@ -100,7 +103,9 @@ fn already_exists(location: &str) -> Failure {
 /// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
 /// with `pingward run`, then add the validators again with `pingward validators add`.
 ///
-/// Named operators, invitations and join tokens are not restored, because they may have been revoked after the backup.
+/// Payouts, expulsions, key replacements, owners, payout addresses, approvers and the admission mode that followed the
+/// backup are applied again, if the previous data folder has survived. Named operators, invitations and join tokens are
+/// not restored. The cluster closes no payout until an admin runs `pingward cluster confirm-restore`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster restore lab.backup --config super-1/node.toml")]
@@ -110,6 +115,12 @@ pub struct Restore {
     /// The config of the super that will run the new cluster
     #[arg(long, value_name = "FILE", default_value = "node.toml")]
     config: PathBuf,
+    /// The previous data folder of any stopped super; the default is the config's with `.old` after its name
+    #[arg(long, value_name = "DIR")]
+    previous: Option<PathBuf>,
+    /// Apply nothing again, because the previous data folder is wrong or a thief had access to it
+    #[arg(long, conflicts_with = "previous")]
+    no_previous: bool,
     #[command(flatten)]
     output: OutputOptions,
 }
@@ -117,11 +128,19 @@ pub struct Restore {
 impl Restore {
     pub fn run(self) -> Result<(), Failure> {
         let config = config::load(&self.config, &config::environment())?;
-        let restored = restore::restore(&config, &self.file, system_time_ms()).map_err(restore_failure)?;
-        note("named operators, invitations and join tokens are not restored; create them again");
+        let default = if self.no_previous { Previous::None } else { Previous::Beside };
+        let previous = self.previous.as_deref().map_or(default, Previous::Folder);
+        let restored = restore::restore(&config, &self.file, previous, system_time_ms()).map_err(restore_failure)?;
+        restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+        let report = restored.report.as_ref().map(RestoreView::of);
+        write_note(&report.as_ref().map(report_text).unwrap_or_default());
+        if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {
+            note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
+        }
+        note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
-            "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(),
+            "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
         });
         self.output.print(&summary, |_| {
             format!(

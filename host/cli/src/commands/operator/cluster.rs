@@ -14,6 +14,7 @@ use http::Method;
 use serde_json::json;
 
 use super::backup::{Backup, Restore};
+use super::confirm_restore::ConfirmRestore;
 use super::set::Set;
 use super::settings::ShowSettings;
 use super::time::Time;
@@ -33,6 +34,7 @@ pub enum Cluster {
     Time(Time),
     Backup(Backup),
     Restore(Restore),
+    ConfirmRestore(ConfirmRestore),
 }
 
 impl Cluster {
@@ -47,6 +49,7 @@ impl Cluster {
             Self::Time(time) => time.run().await,
             Self::Backup(backup) => backup.run().await,
             Self::Restore(restore) => restore.run(),
+            Self::ConfirmRestore(confirm) => confirm.run().await,
         }
     }
 }

@@ -96,6 +96,7 @@ const SUPER: [&str; 58] = [
     "pingward_records_pending_batches",
     "pingward_records_stuck_batches",
     "pingward_refusals_total",
+    "pingward_restore_unconfirmed",
     "pingward_round_interval_seconds",
     "pingward_round_members",
     "pingward_rounds_total",

@@ -4,7 +4,7 @@ use super::*;
 
 fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };
-    Restore { file: file.into(), config: config.into(), output }.run()
+    Restore { file: file.into(), config: config.into(), previous: None, no_previous: false, output }.run()
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl World {
         self.apply(crate::testing::operate(operation, "", self.now_ms)).reply
     }
 
-    fn request(&mut self, payload_type: &str, signers: &[u8], member: u8, sequence: u64, field: &str) {
+    fn sign_for(&mut self, payload_type: &str, signers: &[u8], member: u8, sequence: u64, field: &str) {
         let fields = format!(r#""node":"{}","sequence":{sequence},{field}"#, id(member));
         self.submit(payload_type, signers, &fields).unwrap();
     }
@@ -51,7 +51,7 @@ impl World {
 }
 
 fn replace_key(world: &mut World, old: u8, sequence: u64, new: u8) {
-    world.request(KEY_REPLACEMENT_TYPE, &[OWNER, new], old, sequence, &format!(r#""new_key":"{}""#, id(new)));
+    world.sign_for(KEY_REPLACEMENT_TYPE, &[OWNER, new], old, sequence, &format!(r#""new_key":"{}""#, id(new)));
 }
 
 #[test]
@@ -77,10 +77,10 @@ fn a_restored_cluster_closes_no_payout_until_it_is_confirmed() {
 #[test]
 fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     let (mut world, mut later) = (with_address(), with_address());
-    later.request(OWNER_TYPE, &[1, OWNER], 1, 2, &format!(r#""owner":"{}""#, id(OWNER)));
-    later.request(PAYOUT_ADDRESS_TYPE, &[OWNER], 1, 1, r#""address":"bank 2""#);
+    later.sign_for(OWNER_TYPE, &[1, OWNER], 1, 2, &format!(r#""owner":"{}""#, id(OWNER)));
+    later.sign_for(PAYOUT_ADDRESS_TYPE, &[OWNER], 1, 1, r#""address":"bank 2""#);
     later.join_key(3).unwrap();
-    later.request(PAYOUT_ADDRESS_TYPE, &[3], 3, 1, r#""address":"bank 3""#);
+    later.sign_for(PAYOUT_ADDRESS_TYPE, &[3], 3, 1, r#""address":"bank 3""#);
     replace_key(&mut later, 1, 2, 4);
     later.settle_rounds(2);
     let (march, rows) = close(&mut later, "march");
@@ -137,7 +137,7 @@ fn a_payout_whose_name_is_taken_is_reported() {
 #[test]
 fn a_key_replacement_can_be_repeated_after_the_new_key_has_joined() {
     let mut world = with_address();
-    world.request(OWNER_TYPE, &[1, OWNER], 1, 2, &format!(r#""owner":"{}""#, id(OWNER)));
+    world.sign_for(OWNER_TYPE, &[1, OWNER], 1, 2, &format!(r#""owner":"{}""#, id(OWNER)));
     world.restore_backup(9, None);
     world.join_key(4).unwrap();
     world.settle_rounds(3);
