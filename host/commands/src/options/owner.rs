@@ -51,7 +51,7 @@ pub struct RequestOptions {
 /// A request about a node, before its payload is built.
 pub(crate) struct Owner<'a> {
     options: &'a RequestOptions,
-    api: ApiClient,
+    pub api: ApiClient,
     signer: Signer,
     pub signing: SigningContext,
     pub node: NodeId,

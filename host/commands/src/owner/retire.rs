@@ -1,10 +1,12 @@
 //! `retire`: removes a node at the request of its owner.
 
 use api::payload::RetirementPayload;
-use api::view::RetirementView;
+use api::view::{Payouts, RetirementView, Status};
 use clap::Args;
+use kernel::FeatureLevel;
 use kernel::base::plain;
 
+use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{OwnerOptions, Validity};
@@ -17,8 +19,9 @@ use crate::{block_on, renaming};
 /// The node leaves without a strike. The supers then refuse its key, and it stops if it still runs. You cannot undo
 /// this, so without a terminal the command needs --yes.
 ///
-/// With a payout address, its earned points wait for the next payout. Without one, they go to the wallet of the key that
-/// signs, which no payout covers. To be paid for them, first run `pingward owner payout-address`.
+/// With a payout address, its earned points wait for the next payout. Without one, they wait for an address if the network
+/// has made payouts. Otherwise they go to the wallet of the key that signs, which no payout covers. To be paid for them,
+/// first run `pingward owner payout-address`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward retire --config node.toml --reason \"the machine was sold\"
@@ -43,7 +46,8 @@ impl Retire {
         owner.require_owner()?;
         let name = owner.name();
         if !self.owner.request.sign.is_sign_only() {
-            let points = points_text(owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref())));
+            let account = owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref()));
+            let points = points_text(account, keeps_points(&owner.api).await);
             if self.confirm.is_unattended() {
                 let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
                 let hint = format!("add --yes to retire it; for a pause, use `pingward maintenance`. {points}");
@@ -64,19 +68,29 @@ impl Retire {
     }
 }
 
+/// Whether the cluster keeps the points of a node that retires without an address; `None` if that cannot be read.
+async fn keeps_points(api: &ApiClient) -> Option<bool> {
+    let makes_payouts = api.read::<Payouts>("/v1/payouts?limit=1").await.ok()?.makes_payouts;
+    Some(makes_payouts && api.read::<Status>("/v1/status").await.ok()?.group?.feature_level >= FeatureLevel::SIX.0)
+}
+
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.
-fn points_text(account: Option<(Option<i64>, Option<&str>)>) -> String {
-    let wallet = "go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.";
+fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: Option<bool>) -> String {
+    let fate = match keeps_points {
+        Some(true) => "wait until you set one with `pingward owner payout-address`.",
+        Some(false) => "go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
+        None => "may go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
+    };
     match account {
         Some((_, Some(address))) => format!("Its earned points wait for the next payout to {}.", plain::line(address)),
-        Some((Some(earned), None)) => format!("It has no payout address, so its earned points ({earned}) {wallet}"),
-        Some((None, None)) | None => format!("Without a payout address, its earned points {wallet}"),
+        Some((Some(earned), None)) => format!("It has no payout address, so its earned points ({earned}) {fate}"),
+        Some((None, None)) | None => format!("Without a payout address, its earned points {fate}"),
     }
 }
 
 pub(crate) fn retirement_text(name: &str, answer: &RetirementView) -> String {
     if answer.paid == 0 {
-        return format!("retired {name}; if it has a payout address, its points wait for the next payout\n");
+        return format!("retired {name}; any earned points wait for a payout, which needs its payout address\n");
     }
     let points = pluralize(&answer.paid, "point", "points");
     renaming::hint(&format!(
