@@ -23,8 +23,8 @@ pub struct ConfirmOptions {
 }
 
 impl ConfirmOptions {
-    /// Standard output does not count: somebody who types `| tee log` still expects the question.
-    fn is_asking(self) -> bool {
+    /// Whether a person will be asked. Standard output does not count: somebody who types `| tee log` expects the question.
+    pub fn is_asking(self) -> bool {
         !self.yes && stdin().is_terminal()
     }
 

@@ -93,7 +93,10 @@ async fn expects_payout(api: &ApiClient, node: Option<NodeId>, nodes: &[NodeView
         None => None,
     };
     nodes.iter().chain(detail.as_ref().map(|detail| &detail.node)).any(|node| node.payout_address.is_some())
-        || !api.read::<Payouts>("/v1/payouts?limit=1").await.is_ok_and(|list| !list.makes_payouts && list.payouts.is_empty())
+        || !api
+            .read::<Payouts>("/v1/payouts?limit=1")
+            .await
+            .is_ok_and(|list| !list.makes_payouts && list.payouts.is_empty())
 }
 
 /// What the claims of one command have in common.

@@ -62,7 +62,7 @@ impl Earnings {
 
     async fn execute(self) -> Result<(), Failure> {
         let (api, nodes) = self.select().await?;
-        let zone = self.tz.clone().unwrap_or_else(|| zone_name(&TimeZone::system(), Timestamp::now()));
+        let zone = self.tz.clone().unwrap_or_else(local_zone);
         let mut route = format!("/v1/earnings?{nodes}&by={}", self.by);
         for (name, value) in [("tz", Some(&zone)), ("from", self.from.as_ref()), ("to", self.to.as_ref())] {
             route.extend(value.map(|value| format!("&{name}={}", query_text(value))));
@@ -86,6 +86,11 @@ impl Earnings {
         let names: Vec<_> = self.nodes.iter().map(|name| query_text(trim_copied(name))).collect();
         Ok((self.source.api()?, format!("keys={}", names.join(","))))
     }
+}
+
+/// The time zone of this machine, for the API.
+pub fn local_zone() -> String {
+    zone_name(&TimeZone::system(), Timestamp::now())
 }
 
 /// The name of a zone for the API. A zone without a name, such as a copied `/etc/localtime`, is sent as its current offset.

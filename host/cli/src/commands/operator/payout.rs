@@ -1,21 +1,24 @@
-//! `payout`: closes a payout, shows payouts, and exports them.
+//! `payout`: closes, shows, exports and returns payouts.
 
 mod close;
 mod export;
 mod merkle;
+mod returns;
 mod rows;
 mod sheet;
-mod tokens;
 
 use api::problem::Problem;
-use api::view::{PayoutRowView, PayoutRows, PayoutView, Payouts};
+use api::view::{PayoutRowView, PayoutRows, PayoutTerms, PayoutView, PayoutWarning, Payouts};
 use clap::{Args, Subcommand};
+use commands::client::{is_outcome_unknown, query_text};
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
-use commands::text::{Columns, field, pairs, pluralize, short, time};
+use commands::text::{Columns, field, pairs, pluralize, sentence, short, time};
 use kernel::points::payout::check_name;
 
 const ROUTE: &str = "/v1/payouts";
+/// The rows that a preview shows, so that it fits a terminal together with the question.
+const PREVIEW_ROWS: usize = 10;
 
 /// Turn earned points into a list of payments, exactly once
 #[derive(Debug, Subcommand)]
@@ -23,6 +26,7 @@ pub enum Payout {
     Close(close::Close),
     Export(export::Export),
     List(List),
+    Return(returns::Return),
     Show(Show),
 }
 
@@ -32,8 +36,11 @@ impl Payout {
             Self::Close(command) => command.run().await,
             Self::Export(command) => command.run().await,
             Self::List(List { source, page }) => source.show(&page.route(ROUTE)?, list_text).await,
-            Self::Show(Show { name, source, page }) => {
-                source.show(&page.route(&format!("{ROUTE}/{name}/rows"))?, show_text).await
+            Self::Return(command) => command.run().await,
+            Self::Show(Show { name, search, sort, source, page }) => {
+                let mut route = page.route(&format!("{ROUTE}/{name}/rows"))?;
+                route.extend(search.map(|text| format!("&search={}", query_text(&text))));
+                source.show_sorted(&route, (&page, sort.as_deref()), show_text).await
             }
         }
     }
@@ -53,13 +60,20 @@ pub struct List {
 
 /// Show a payout, with one row per node
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward payout show 2027-01")]
+#[command(after_help = "Examples:
+  pingward payout show 2027-01
+  pingward payout show 2027-01 --search home-")]
 #[command(arg = hint_for_owners())]
 pub struct Show {
     /// The payout's name
     #[arg(value_parser = payout_name)]
     name: String,
+    /// Only rows with this text in the name or the address, or at the start of the key or the owner key
+    #[arg(long, value_name = "TEXT")]
+    search: Option<String>,
+    /// Sort by this field; the default for tables is the name
+    #[arg(long, value_name = "FIELD", value_parser = ["name"])]
+    sort: Option<String>,
     #[command(flatten)]
     source: ReadOptions,
     #[command(flatten)]
@@ -82,41 +96,117 @@ fn points_to_nodes(points: i64, nodes: u64) -> String {
     format!("{} to {}", pluralize(&points, "point", "points"), pluralize(&nodes, "node", "nodes"))
 }
 
+/// Gives a change whose answer was lost the hint to repeat it.
+fn repeatable(failure: Failure) -> Failure {
+    let hint = Some("repeat this command with the same name: no point is moved twice".into());
+    if is_outcome_unknown(&failure) { Failure { hint, ..failure } } else { failure }
+}
+
+/// A table without the columns that have no value in any row.
+fn table<const N: usize>(headings: [&str; N], rows: &[[Option<String>; N]]) -> Columns {
+    let is_used = |at: &usize| rows.iter().any(|row| row.get(*at).is_some_and(Option::is_some));
+    let used: Vec<usize> = (0..N).filter(is_used).collect();
+    let mut columns = Columns::new(&used.iter().filter_map(|at| headings.get(*at).copied()).collect::<Vec<_>>());
+    for row in rows {
+        columns.row(used.iter().filter_map(|at| row.get(*at)).map(field));
+    }
+    columns
+}
+
+/// The pairs that have a value.
+fn known_pairs<'a>(rows: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
+    pairs(&rows.into_iter().filter_map(|(name, value)| Some((name, value?))).collect::<Vec<_>>())
+}
+
+fn price_text(terms: &PayoutTerms) -> Option<String> {
+    let rate = terms.rate.as_ref().map(|rate| format!("{rate} a point"));
+    rate.or_else(|| terms.budget.as_ref().map(|budget| format!("{budget} in all")))
+}
+
+fn terms_pairs(terms: &PayoutTerms) -> [(&'static str, Option<String>); 3] {
+    [
+        ("earned before", terms.until_ms.map(time)),
+        ("price", price_text(terms)),
+        ("decimals", terms.decimals.as_ref().map(field)),
+    ]
+}
+
+fn warnings_text(warnings: &[PayoutWarning]) -> String {
+    warnings.iter().map(|warning| format!("\n{}", sentence(&format!("warning: {}", warning.text), 2))).collect()
+}
+
 fn list_text(answer: &Payouts) -> String {
-    let mut columns = Columns::new(&["name", "closed", "last round", "nodes", "points"]);
-    for PayoutView { name, time_ms, round, rows, points, .. } in &answer.payouts {
-        columns.row([field(name), time(*time_ms), field(round), field(rows), field(points)]);
-    }
     if answer.payouts.is_empty() {
-        return columns.text("no payouts");
+        return "no payouts\n".into();
     }
-    format!("{}\nall payouts together: {}\n", columns.text(""), pluralize(&answer.total_points, "point", "points"))
+    let row = |PayoutView { name, time_ms, round, rows, points, returned, terms, .. }: &PayoutView| {
+        [
+            Some(field(name)),
+            Some(time(*time_ms)),
+            Some(field(round)),
+            Some(field(rows)),
+            Some(field(points)),
+            (returned.members > 0).then(|| field(&returned.points)),
+            price_text(terms),
+            terms.until_ms.map(time),
+        ]
+    };
+    let headings = ["name", "closed", "last round", "nodes", "points", "returned", "price", "earned before"];
+    let columns = table(headings, &answer.payouts.iter().map(row).collect::<Vec<_>>());
+    format!(
+        "{}\nall payouts together, without returned rows: {}\n",
+        columns.hiding_first(&["last round", "closed"]).text(""),
+        pluralize(&answer.total_points, "point", "points")
+    )
 }
 
 fn show_text(answer: &PayoutRows) -> String {
-    let PayoutView { name, time_ms, round, minimum, rows, points, digest, .. } = &answer.payout;
-    let facts = pairs(&[
-        ("payout", field(name)),
-        ("closed", format!("{}, after round {}", time(*time_ms), round.unwrap_or(0))),
-        ("paid", points_to_nodes(*points, *rows)),
-        ("minimum", field(minimum)),
-        ("digest", field(digest)),
-    ]);
-    let mut rows: Vec<_> = answer.rows.iter().collect();
-    rows.sort_by_key(|row| (row.name.is_none(), row.name.clone()));
-    format!("{facts}\n{}", rows_text(rows))
+    let PayoutView { name, time_ms, round, minimum, rows, points, digest, returned, terms, .. } = &answer.payout;
+    let first = [
+        ("payout", Some(field(name))),
+        ("closed", Some(format!("{}, after round {}", time(*time_ms), round.unwrap_or(0)))),
+        ("paid", Some(points_to_nodes(*points, *rows))),
+        ("returned", (returned.members > 0).then(|| points_to_nodes(returned.points, returned.members))),
+    ];
+    let last = [("minimum", Some(field(minimum))), ("digest", Some(field(digest)))];
+    let facts = known_pairs(first.into_iter().chain(terms_pairs(terms)).chain(last));
+    let total = answer.total.as_ref().filter(|total| total.members > 0).map(|total| {
+        let amount = total.amount.as_ref().map(|amount| format!(", amount {amount}")).unwrap_or_default();
+        let sums = points_to_nodes(total.points, total.members);
+        format!("\n{}", sentence(&format!("on all pages, without returned rows: {sums}{amount}"), 0))
+    });
+    format!("{facts}\n{}{}", rows_text(&answer.rows), total.unwrap_or_default())
 }
 
 fn rows_text<'a>(rows: impl IntoIterator<Item = &'a PayoutRowView>) -> String {
-    let mut columns = Columns::new(&["node", "points", "address"]);
-    for PayoutRowView { node, name, address, points, .. } in rows {
-        columns.row([name.clone().unwrap_or_else(|| short(node)), field(points), field(address)]);
-    }
-    columns.text("no rows")
+    let cells = |row: &PayoutRowView| {
+        let change = row.address_change.as_ref().map(|it| if it.previous.is_some() { "changed" } else { "new" });
+        [
+            Some(row_name(row)),
+            Some(field(&row.points)),
+            row.amount.clone(),
+            Some(row.address.clone()),
+            row.returned.then_some("returned").or(change).map(String::from),
+        ]
+    };
+    let rows: Vec<_> = rows.into_iter().map(cells).collect();
+    table(["node", "points", "amount", "address", "note"], &rows).hiding_first(&["amount", "points"]).text("no rows")
+}
+
+fn row_name(row: &PayoutRowView) -> String {
+    row.name.clone().unwrap_or_else(|| short(&row.node))
+}
+
+/// At most `limit` of the largest rows of `count`. `advice` ends the line about the others.
+fn first_rows_text(rows: &[PayoutRowView], count: u64, limit: usize, advice: &str) -> String {
+    let more = count.saturating_sub(limit.min(rows.len()) as u64);
+    let more = if more > 0 { format!("and {more} more, with at most as many points{advice}\n") } else { String::new() };
+    format!("{}{more}", rows_text(rows.iter().take(limit)))
 }
 
 #[cfg(test)]
 mod tests {
+    use api::view::MembersAndPoints;
     use commands::client::decode;
     use serde_json::json;
 
@@ -130,24 +220,37 @@ mod tests {
         decode(&payout).unwrap()
     }
 
-    #[test]
-    fn a_payout_is_shown_with_its_rows_by_name() {
-        let rows = json!([
-            { "node": KEY, "address": "account 7", "points": 10 },
-            { "node": KEY, "name": "home-1", "address": FIRST, "points": 20 },
-        ]);
-        check(
-            &show_text(&decode(&json!({ "payout": payout(), "rows": rows })).unwrap()),
-            "
-payout   march
-closed   1970-01-01 00:00:00Z, after round 812
-paid     30 points to 2 nodes
-minimum  1
-digest   sha256:00
+    /// A payout with a rate and a cut-off, of which one row is returned.
+    pub fn priced_payout() -> PayoutView {
+        let terms = PayoutTerms { until_ms: Some(0), rate: Some("0.25".into()), budget: None, decimals: Some(2) };
+        PayoutView { terms, returned: MembersAndPoints { members: 1, points: 10 }, ..payout() }
+    }
 
-node      points  address
-home-1    20      0x1111111111111111111111111111111111111111
-8a88e3dd  10      account 7
+    #[test]
+    fn a_payout_is_shown_with_its_amounts_and_returns() {
+        let rows = json!([
+            { "node": KEY, "name": "home-1", "address": FIRST, "points": 20, "amount": "5" },
+            { "node": KEY, "address": "account 7", "points": 10, "amount": "2.5", "returned": true },
+        ]);
+        let total = json!({ "members": 1, "points": 20, "amount": "5" });
+        check(
+            &show_text(&decode(&json!({ "payout": priced_payout(), "rows": rows, "total": total })).unwrap()),
+            "
+payout         march
+closed         1970-01-01 00:00:00Z, after round 812
+paid           30 points to 2 nodes
+returned       10 points to 1 node
+earned before  1970-01-01 00:00:00Z
+price          0.25 a point
+decimals       2
+minimum        1
+digest         sha256:00
+
+node      points  amount  address                                     note
+home-1    20      5       0x1111111111111111111111111111111111111111  -
+8a88e3dd  10      2.5     account 7                                   returned
+
+on all pages, without returned rows: 20 points to 1 node, amount 5
 ",
         );
     }
@@ -161,9 +264,10 @@ home-1    20      0x1111111111111111111111111111111111111111
 name   closed                last round  nodes  points
 march  1970-01-01 00:00:00Z  812         2      30
 
-all payouts together: 75 points
+all payouts together, without returned rows: 75 points
 ",
         );
+        assert!(text(vec![priced_payout()]).contains("30      10        0.25 a point  1970"));
         assert_eq!(text(Vec::new()), "no payouts\n");
     }
 

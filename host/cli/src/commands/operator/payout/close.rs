@@ -1,33 +1,57 @@
 //! `payout close`: shows what would be paid, asks, and closes the payout.
 
-use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview};
-use clap::Args;
-use commands::client::{decode, is_outcome_unknown};
+use api::problem::Code;
+use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView};
+use clap::{ArgGroup, Args};
+use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
-use commands::text::{Columns, field, pluralize, sentence, time};
+use commands::owner::earnings::local_zone;
+use commands::text::{Columns, field, pairs, pluralize, sentence, time};
 use http::Method;
+use kernel::points::amounts::MAX_DECIMALS;
+use serde_json::Value;
 
-use super::{ROUTE, payout_name, points_to_nodes, rows_text};
+use super::{
+    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, terms_pairs,
+    warnings_text,
+};
 
-/// The rows that a preview shows, so that it fits a terminal together with the question.
-const PREVIEW_ROWS: usize = 10;
+/// How often a command that asks nobody starts again because its preview is outdated.
+const RETRIES: usize = 4;
+const ALL_ROWS: &str = "; --all-rows shows them";
 
-/// Move all earned points into a payout, and store its rows permanently
+/// Move earned points into a payout, and store its rows and price permanently
 ///
-/// Each node with a payout address gets a row with the points that it has earned until now. The command shows a preview
-/// first. You cannot undo a payout, but you can safely repeat the command: a name is closed only once.
+/// Each node with a payout address gets a row. The command shows a preview first, and closes nothing if an address or a
+/// compensation changes before you answer. You can safely repeat the command: a name is closed only once.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward payout close 2027-01 --dry-run
-  pingward payout close 2027-01 --minimum 1000")]
+#[command(group = ArgGroup::new("price").args(["rate", "budget"]), after_help = "Examples:
+  pingward payout close 2027-01 --until 2027-01 --rate 0.002 --decimals 2
+  pingward payout close 2027-01 --minimum 1000 --dry-run")]
 pub struct Close {
     /// A name for the payout, such as 2027-01
     #[arg(value_parser = payout_name)]
     name: String,
-    /// Nodes with fewer points keep them for a later payout
+    /// Pay only what was earned through this month or day, such as 2027-01, or before a time such as
+    /// 2027-01-31T12:00:00Z; the default is everything
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// The time zone of that month or day, such as Europe/Berlin or UTC; the default is this machine's
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "until")]
+    tz: Option<String>,
+    /// The price of one point, such as 0.002
+    #[arg(long, value_name = "TOKENS")]
+    rate: Option<String>,
+    /// Instead of a rate: an amount that the paid points share, such as 5000
+    #[arg(long, value_name = "TOKENS")]
+    budget: Option<String>,
+    /// The decimals of the currency: 2 for euros, 6 for USDC, 18 for ether
+    #[arg(long, value_name = "N", requires = "price", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
+    decimals: Option<u8>,
+    /// The nodes of an address with fewer points keep them for a later payout, unless one of them has left
     #[arg(long, value_name = "POINTS", value_parser = clap::value_parser!(i64).range(0..))]
     minimum: Option<i64>,
     /// Reason for the change log
@@ -36,6 +60,9 @@ pub struct Close {
     /// Only show the preview
     #[arg(long)]
     dry_run: bool,
+    /// Show every row and every changed address in the preview
+    #[arg(long)]
+    all_rows: bool,
     #[command(flatten)]
     confirm: ConfirmOptions,
     #[command(flatten)]
@@ -44,24 +71,51 @@ pub struct Close {
 
 impl Close {
     pub async fn run(self) -> Result<(), Failure> {
-        let (api, output) = (self.connection.operator_api()?, self.connection.output);
-        let (name, reason) = (self.name.clone(), self.reason.clone().unwrap_or_default());
-        let body = ClosePayoutBody { name, minimum: self.minimum, dry_run: true, reason, ..ClosePayoutBody::default() };
-        let mut answer = api.send(Method::POST, ROUTE, &body).await?;
-        if let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) {
-            self.confirm.preview(output, &format!("{}\n", preview_text(&preview)))?;
-            self.confirm.ask(&format!("Close the payout {}? This cannot be undone.", self.name))?;
-            let closed = api.send(Method::POST, ROUTE, &ClosePayoutBody { dry_run: false, ..body }).await;
-            answer = closed.map_err(|failure| {
-                let hint = Some("repeat this command with the same name: no point is paid twice".into());
-                if is_outcome_unknown(&failure) { Failure { hint, ..failure } } else { failure }
-            })?;
-        }
-        output.show(&answer, |answer| answer_text(answer, self.minimum))
+        let api = self.connection.operator_api()?;
+        let mut retries = if self.confirm.is_asking() { 0 } else { RETRIES };
+        let answer = loop {
+            match self.preview_and_close(&api).await {
+                Err(failure) if failure.has_code(Code::Changed) && retries > 0 => retries -= 1,
+                answer => break answer?,
+            }
+        };
+        self.connection.output.show(&answer, |answer| answer_text(answer, self.limit()))
+    }
+
+    /// The rows of each list in the preview.
+    const fn limit(&self) -> usize {
+        if self.all_rows { usize::MAX } else { PREVIEW_ROWS }
+    }
+
+    async fn preview_and_close(&self, api: &ApiClient) -> Result<Value, Failure> {
+        let body = ClosePayoutBody {
+            name: self.name.clone(),
+            minimum: self.minimum,
+            until: self.until.clone(),
+            tz: self.until.as_ref().map(|_| self.tz.clone().unwrap_or_else(local_zone)),
+            rate: self.rate.clone(),
+            budget: self.budget.clone(),
+            decimals: self.decimals,
+            preview_digest: None,
+            dry_run: true,
+            all_rows: self.all_rows,
+            reason: self.reason.clone().unwrap_or_default(),
+        };
+        let answer = api.send(Method::POST, ROUTE, &body).await?;
+        let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) else {
+            return Ok(answer);
+        };
+        self.confirm.preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
+        self.confirm.ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
+        let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };
+        api.send(Method::POST, ROUTE, &body).await.map_err(|failure| {
+            let hint = Some("nothing was closed; repeat this command, and check its new preview".into());
+            if failure.has_code(Code::Changed) { Failure { hint, ..failure } } else { repeatable(failure) }
+        })
     }
 }
 
-fn preview_text(preview: &PayoutPreview) -> String {
+fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     let mut columns = Columns::new(&["payout", "nodes", "points"]);
     let below_minimum = format!("not paid: less than {}", pluralize(&preview.minimum, "point", "points"));
     columns.row(["to be paid".into(), field(&preview.paid.members), field(&preview.paid.points)]);
@@ -69,47 +123,68 @@ fn preview_text(preview: &PayoutPreview) -> String {
         ("not paid: no address", preview.without_address),
         (below_minimum.as_str(), preview.below_minimum),
         ("not paid: expelled", preview.withheld),
+        ("not paid: earned later", preview.later),
     ] {
         if members > 0 {
             columns.row([group.into(), field(&members), field(&points)]);
         }
     }
-    if preview.paid.members == 0 {
-        let remark = "nobody would be paid, and the name would still be used up; owners set their addresses with \
-                      `pingward owner payout-address`";
-        return format!("{}\n{}", columns.text(""), sentence(remark, 0));
-    }
-    let more = preview.paid.members.saturating_sub(PREVIEW_ROWS as u64);
-    let more = if more > 0 { format!("and {more} more, with at most as many points\n") } else { String::new() };
-    format!("{}{more}\n{}", rows_text(preview.largest_rows.iter().take(PREVIEW_ROWS)), columns.text(""))
+    let parts = [
+        first_rows_text(&preview.largest_rows, preview.paid.members, limit, ALL_ROWS),
+        changes_text(preview, limit),
+        columns.text(""),
+        known_pairs(terms_pairs(&preview.terms).into_iter().chain([("amount", preview.amount.clone())])),
+    ];
+    let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    format!("{}{}", parts.join("\n"), warnings_text(&preview.warnings))
 }
 
-/// `minimum` is that of the command line.
-fn answer_text(answer: &PayoutAnswer, minimum: Option<i64>) -> String {
+/// The rows that the last payout did not pay at their address. Pairs, unlike a table, never cut an address.
+fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
+    if preview.changed_addresses == 0 {
+        return String::new();
+    }
+    let change = |row: &PayoutRowView| {
+        let name = format!("{}, {}", row_name(row), pluralize(&row.points, "point", "points"));
+        let Some(previous) = row.address_change.as_ref().and_then(|change| change.previous.clone()) else {
+            return sentence(&format!("{name}: new, {}", row.address), 2);
+        };
+        sentence(&format!("{name}:"), 2) + &pairs(&[("  was", previous), ("  now", row.address.clone())])
+    };
+    let shown: Vec<String> = preview.changed_rows.iter().take(limit).map(change).collect();
+    let more = preview.changed_addresses.saturating_sub(shown.len() as u64);
+    let more = if more > 0 { format!("and {more} more{ALL_ROWS}\n") } else { String::new() };
+    let nodes = pluralize(&preview.changed_addresses, "node", "nodes");
+    format!("the address of {nodes} is changed or new since the last payout\n{}{more}", shown.concat())
+}
+
+fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
     let Some(payout) = &answer.payout else {
-        return format!("{}\nnothing was changed\n", answer.preview.as_ref().map(preview_text).unwrap_or_default());
+        let preview = answer.preview.as_ref().map(|preview| preview_text(preview, limit));
+        return format!("{}\nnothing was changed\n", preview.unwrap_or_default());
     };
     let (name, paid) = (field(&payout.name), points_to_nodes(payout.points, payout.rows));
-    let mut lines = if answer.repeated {
-        vec![
-            format!("the payout {name} was closed before, at {}: {paid}", time(payout.time_ms)),
-            "no further points were moved; newer points need a payout with another name".into(),
+    let result = if answer.repeated {
+        let returned =
+            (payout.returned.members > 0).then(|| points_to_nodes(payout.returned.points, payout.returned.members));
+        let facts = [("minimum", Some(field(&payout.minimum))), ("returned", returned)];
+        [
+            sentence(&format!("the payout {name} was closed before, at {}: {paid}", time(payout.time_ms)), 0),
+            sentence("nothing was changed; newer points or other terms need another name", 0),
+            known_pairs(terms_pairs(&payout.terms).into_iter().chain(facts)),
         ]
+        .concat()
     } else {
-        vec![format!("closed the payout {name}: {paid}")]
+        sentence(&format!("closed the payout {name}: {paid}"), 0)
     };
-    if answer.repeated && minimum.is_some_and(|minimum| minimum != payout.minimum) {
-        lines.push(format!("--minimum has no effect: the payout keeps its minimum of {}", payout.minimum));
-    }
-    lines.push(format!("next: pingward payout export {name}"));
-    lines.iter().map(|line| sentence(line, 0)).collect()
+    result + &sentence(&format!("next: pingward payout export {name}"), 0)
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::super::tests::payout;
+    use super::super::tests::priced_payout;
     use super::*;
     use crate::testing::{KEY, check};
 
@@ -124,7 +199,7 @@ mod tests {
     #[test]
     fn a_preview_says_who_is_not_paid_and_fits_a_terminal() {
         check(
-            &preview_text(&preview(1)),
+            &preview_text(&preview(1), PREVIEW_ROWS),
             "
 node    points  address
 home-1  20      account 7
@@ -135,28 +210,64 @@ not paid: no address           3      90
 not paid: less than 15 points  1      10
 ",
         );
-        let long = preview_text(&preview(500));
+        let long = preview_text(&preview(500), PREVIEW_ROWS);
         assert!(long.contains("and 490 more") && long.lines().count() < 22, "{long}");
-        assert!(preview_text(&preview(0)).contains("nobody would be paid"));
+        assert!(!preview_text(&preview(20), usize::MAX).contains("more"));
     }
 
     #[test]
-    fn a_repeat_says_that_nothing_was_moved() {
-        let text =
-            |repeated, minimum| answer_text(&PayoutAnswer { repeated, payout: Some(payout()), preview: None }, minimum);
-        assert_eq!(
-            text(false, None),
-            "closed the payout march: 30 points to 2 nodes\nnext: pingward payout export march\n"
-        );
+    fn a_preview_shows_changed_addresses_terms_and_warnings() {
+        let row = |name: &str, previous: Option<&str>| {
+            json!({ "node": KEY, "name": name, "address": "account 7", "points": 20, "amount": "5",
+                "address_change": { "previous": previous } })
+        };
+        let rows: Vec<PayoutRowView> = decode(&json!([row("home-1", Some("account 1")), row("solo", None)])).unwrap();
+        let preview = PayoutPreview {
+            terms: priced_payout().terms,
+            amount: Some("15".into()),
+            later: MembersAndPoints { members: 2, points: 8 },
+            largest_rows: rows.clone(),
+            changed_addresses: 3,
+            changed_rows: rows,
+            warnings: decode(&json!([{ "code": "similar_name", "text": "The name looks like another." }])).unwrap(),
+            ..preview(3)
+        };
         check(
-            &text(true, Some(50)),
+            &preview_text(&preview, PREVIEW_ROWS),
             "
-the payout march was closed before, at 1970-01-01 00:00:00Z: 30 points to 2 nodes
-no further points were moved; newer points need a payout with another name
---minimum has no effect: the payout keeps its minimum of 1
-next: pingward payout export march
+node    points  amount  address    note
+home-1  20      5       account 7  changed
+solo    20      5       account 7  new
+and 1 more, with at most as many points; --all-rows shows them
+
+the address of 3 nodes is changed or new since the last payout
+home-1, 20 points:
+  was  account 1
+  now  account 7
+solo, 20 points: new, account 7
+and 1 more; --all-rows shows them
+
+payout                         nodes  points
+to be paid                     3      60
+not paid: no address           3      90
+not paid: less than 15 points  1      10
+not paid: earned later         2      8
+
+earned before  1970-01-01 00:00:00Z
+price          0.25 a point
+decimals       2
+amount         15
+
+warning: The name looks like another.
 ",
         );
-        assert!(!text(true, Some(1)).contains("--minimum"));
+    }
+
+    #[test]
+    fn a_repeat_says_that_nothing_was_moved_and_shows_the_first_terms() {
+        let text = |repeated| answer_text(&PayoutAnswer { repeated, payout: Some(priced_payout()), preview: None }, 1);
+        assert_eq!(text(false), "closed the payout march: 30 points to 2 nodes\nnext: pingward payout export march\n");
+        let repeat = text(true);
+        assert!(["nothing was changed", "0.25 a point", "minimum"].iter().all(|it| repeat.contains(it)), "{repeat}");
     }
 }

@@ -1,42 +1,55 @@
 //! `payout export`: writes what each address gets, for the program that sends the money.
 
-use std::path::{Path, PathBuf};
+mod files;
+mod prices;
 
-use api::view::{PayoutView, to_json};
+use std::path::PathBuf;
+
+use api::view::to_json;
 use clap::{Args, ValueEnum};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
-use commands::text::{field, pairs, pluralize, print_bytes, write_note};
+use commands::text::{field, note, pluralize, write_note};
 use kernel::points::address::PayoutAddress;
+use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
 use serde::Serialize;
 
+use self::files::Written;
+use self::prices::{Prices, has_points};
 use super::merkle::MerkleFile;
-use super::sheet::{SAFE_ROWS, Sheet};
-use super::tokens::{AmountError, Decimals, MAX_DECIMALS};
-use super::{payout_name, rows};
+use super::sheet::{Table, lines_of, safe_files};
+use super::{known_pairs, payout_name, rows};
 
 /// Maximum number of addresses that a message names.
 const MAX_LISTED: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum FileFormat {
-    /// For spreadsheet programs and scripts, with any kind of address
+    /// For spreadsheet programs, with any kind of address
     Csv,
+    /// For scripts, with any kind of address
+    Json,
     /// For the app CSV Airdrop of a Safe wallet
     Safe,
     /// OpenZeppelin's StandardMerkleTree of addresses and amounts in units
     Merkle,
 }
 
+impl FileFormat {
+    const fn is_for_ethereum(self) -> bool {
+        matches!(self, Self::Safe | Self::Merkle)
+    }
+}
+
 /// Write a payout with one line per address
 ///
-/// The same options always give the same file. With --budget, each address gets its share of the points, rounded down to
-/// the currency's smallest unit. Without it, a point is one token. pingward sends no money.
+/// Amounts follow the price that the payout was closed with, rounded down to the currency's smallest unit. Without a
+/// price or --budget, a point is one token. Returned rows are left out. pingward sends no money.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward payout export 2027-01 > 2027-01.csv
-  pingward payout export 2027-01 --format safe --budget 5000 --decimals 6 --erc20 CONTRACT --out-file safe.csv
-  pingward payout export 2027-02 --format merkle --decimals 18 --cumulative --budget 1200 --earlier-budget 2027-01=1000")]
+  pingward payout export 2027-01 --format safe --erc20 CONTRACT --out-file safe.csv
+  pingward payout export 2027-02 --format merkle --cumulative")]
 pub struct Export {
     /// The payout's name
     #[arg(value_parser = payout_name)]
@@ -44,28 +57,28 @@ pub struct Export {
     /// The kind of file
     #[arg(long, value_enum, default_value_t = FileFormat::Csv)]
     format: FileFormat,
-    /// Divide this amount of tokens, such as 5000 or 0.25, in proportion to the points
+    /// For a payout without a price: divide this amount, such as 5000 or 0.25, in proportion to the points
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
-    /// The decimals of the currency: 2 for euros, 6 for USDC, 18 for ether
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
-    decimals: u8,
+    /// For a payout without a price: the decimals of the currency, such as 2 for euros, 6 for USDC, 18 for ether
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
+    decimals: Option<u8>,
     /// For safe: the contract of the token to pay in; the default is the chain's own coin
     #[arg(long, value_name = "ADDRESS", value_parser = contract)]
     erc20: Option<PayoutAddress>,
     /// For safe and merkle: leave out other kinds of address, and list them; their shares are not given to others
     #[arg(long)]
     ethereum_only: bool,
-    /// For csv and merkle: add all earlier payouts, for a contract that pays only what it has not paid yet
+    /// Add all earlier payouts, for a contract that pays only what it has not paid yet
     #[arg(long)]
     cumulative: bool,
-    /// With --cumulative and --budget: the budget that an earlier payout had; repeat it for each one
-    #[arg(long, value_name = "NAME=TOKENS", value_parser = named_budget, requires_all = ["budget", "cumulative"])]
+    /// With --cumulative: the budget of an earlier payout without a price; repeat it for each one
+    #[arg(long, value_name = "NAME=TOKENS", value_parser = named_budget, requires = "cumulative")]
     earlier_budget: Vec<(String, String)>,
-    /// Write this file instead of standard output; more than 500 transfers for Safe go to FILE-1, FILE-2 and so on
+    /// Write this file instead of standard output; more than 499 transfers for Safe go to FILE-1, FILE-2 and so on
     #[arg(long, value_name = "FILE")]
     out_file: Option<PathBuf>,
-    /// Replace existing files
+    /// Replace existing files, and remove the other numbered files of an earlier export for Safe
     #[arg(long, requires = "out_file")]
     force: bool,
     #[command(flatten)]
@@ -109,8 +122,11 @@ struct Report {
     digest: String,
     addresses: usize,
     points: u64,
+    /// The points of the returned rows, which no other figure includes.
+    returned_points: i64,
     amount: String,
-    /// The part of the budget that rounding leaves.
+    decimals: u8,
+    /// The part of the budget that rounding and returned rows leave.
     remainder: Option<String>,
     /// Number of addresses whose share is less than one unit. A file for Safe does not have them.
     rounded_to_zero: usize,
@@ -118,43 +134,68 @@ struct Report {
     root: Option<String>,
     left_out: Vec<LeftOut>,
     files: Vec<String>,
+    removed_files: Vec<String>,
 }
 
 impl Export {
     pub async fn run(self) -> Result<(), Failure> {
         self.check_options()?;
-        let budget = self.budget.as_deref().map(|tokens| self.units("--budget", tokens)).transpose()?;
         let api = self.source.api()?;
         let (payout, last_rows) = rows::read(&api, &self.name).await?;
-        let mut sheet = Sheet::new(Decimals::new(self.decimals));
-        if self.cumulative {
-            let earlier = rows::earlier(&api, &payout).await?;
-            for (earlier, budget) in earlier.iter().zip(self.earlier_budgets(&earlier)?) {
-                sheet.add(&rows::read(&api, &earlier.name).await?.1, budget).map_err(too_large)?;
+        let mut payouts = if self.cumulative { rows::earlier(&api, &payout).await? } else { Vec::new() };
+        payouts.push(payout.clone());
+        let prices = self.prices(&payouts)?;
+        let mut sheet = Sheet::new(prices.decimals);
+        let mut add = |rows: &rows::Rows, price: Option<&Price>| {
+            sheet.add(&rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
+        };
+        for (earlier, price) in payouts.iter().zip(&prices.each) {
+            if earlier.number < payout.number && has_points(earlier) {
+                add(&rows::read(&api, &earlier.name).await?.1, price.as_ref())?;
             }
         }
-        sheet.add(&last_rows, budget).map_err(too_large)?;
+        let price = prices.each.last().and_then(Option::as_ref);
+        add(&last_rows, price)?;
 
-        let Contents { files, root, left_out } = self.contents(&sheet)?;
+        let has_price = prices.each.iter().any(Option::is_some);
+        let Contents { files, root, left_out } = self.contents(&sheet, has_price)?;
+        let Written { files, removed } = self.write(&files)?;
         let tokens = |units| sheet.decimals.format(units);
         let report = Report {
             name: payout.name,
             digest: payout.digest,
             addresses: sheet.lines.len(),
             points: sheet.last.points,
+            returned_points: payout.returned.points,
             amount: tokens(sheet.last.amount),
-            remainder: budget.map(|budget| tokens(budget.saturating_sub(sheet.last.amount))),
+            decimals: sheet.decimals.get(),
+            remainder: price.and_then(Price::budget).map(|budget| tokens(budget.saturating_sub(sheet.last.amount))),
             rounded_to_zero: sheet.lines.values().filter(|line| line.nodes > 0 && line.last.amount == 0).count(),
             cumulative_amount: self.cumulative.then(|| tokens(sheet.cumulative.amount)),
             root,
             left_out,
-            files: self.write(&files)?,
+            files,
+            removed_files: removed,
         };
         if report.files.is_empty() {
-            write_note(&self.report_text(&report));
-            return Ok(());
+            write_note(&self.report_text(&report, has_price));
+        } else {
+            self.source.output().print(&to_json(&report), |_| self.report_text(&report, has_price))?;
         }
-        self.source.output().print(&to_json(&report), |_| self.report_text(&report))
+        self.warnings(&prices).for_each(|warning| note(&format!("warning: {warning}")));
+        Ok(())
+    }
+
+    /// The defaults that are rarely meant. They are no errors, because scripts may rely on them.
+    fn warnings(&self, prices: &Prices) -> impl Iterator<Item = &'static str> {
+        let has_price = prices.each.iter().any(Option::is_some);
+        let warnings = [
+            (!has_price && self.format.is_for_ethereum())
+                .then_some("the payout has no price, so a point is one token; --budget gives it one"),
+            (prices.lacks_decimals && (has_price || self.format == FileFormat::Merkle))
+                .then_some("without --decimals, a token is the smallest unit; euros have 2 decimals, and ether has 18"),
+        ];
+        warnings.into_iter().flatten()
     }
 
     fn check_options(&self) -> Result<(), Failure> {
@@ -168,58 +209,27 @@ impl Export {
                 "add --format safe, or leave out --erc20",
             ));
         }
-        if self.ethereum_only && self.format == FileFormat::Csv {
-            return Err(Failure::usage("a CSV file has all addresses", "leave out --ethereum-only"));
+        if self.ethereum_only && !self.format.is_for_ethereum() {
+            return Err(Failure::usage("this format has all addresses", "leave out --ethereum-only"));
         }
         Ok(())
     }
 
-    fn units(&self, option: &str, tokens: &str) -> Result<u128, Failure> {
-        let failure =
-            |error: AmountError| Failure::usage(format!("{option}: cannot use `{tokens}`"), error.to_string());
-        Decimals::new(self.decimals).parse(tokens).map_err(failure)
-    }
-
-    /// The budget of each earlier payout. The cluster does not store budgets, and a guessed one would move money.
-    fn earlier_budgets(&self, earlier: &[PayoutView]) -> Result<Vec<Option<u128>>, Failure> {
-        let mut budgets = vec![None; earlier.len()];
-        for (name, tokens) in &self.earlier_budget {
-            let found = earlier.iter().zip(&mut budgets).find(|(payout, _)| payout.name.eq_ignore_ascii_case(name));
-            let Some((_, budget)) = found else {
-                let message = format!("--earlier-budget: no payout before {} has the name {name}", self.name);
-                return Err(Failure::usage(message, "`pingward payout list` shows the names"));
-            };
-            if budget.replace(self.units("--earlier-budget", tokens)?).is_some() {
-                return Err(Failure::usage(
-                    format!("--earlier-budget names {name} twice"),
-                    "give each payout one budget",
-                ));
-            }
-        }
-        let lacking = earlier.iter().zip(&budgets).filter(|(payout, budget)| payout.points > 0 && budget.is_none());
-        let options: Vec<_> = lacking.map(|(payout, _)| format!("--earlier-budget {}=TOKENS", payout.name)).collect();
-        if self.budget.is_none() || options.is_empty() {
-            return Ok(budgets);
-        }
-        let message = "cumulative amounts need the budget that each earlier payout was exported with";
-        Err(Failure::usage(message, format!("add {}", options.join(" "))))
-    }
-
-    fn contents(&self, sheet: &Sheet) -> Result<Contents, Failure> {
+    fn contents(&self, sheet: &Sheet, with_amounts: bool) -> Result<Contents, Failure> {
+        let table = Table { sheet, with_amounts, with_cumulative: self.cumulative };
+        let whole = |file| Contents { files: vec![file], root: None, left_out: Vec::new() };
         let (files, root) = match self.format {
-            FileFormat::Csv => {
-                let file = sheet.csv(self.budget.is_some(), self.cumulative).map_err(anyhow::Error::new)?;
-                return Ok(Contents { files: vec![file], root: None, left_out: Vec::new() });
-            }
-            FileFormat::Safe => (sheet.safe_files(self.erc20.as_ref()), None),
+            FileFormat::Csv => return Ok(whole(table.csv().map_err(anyhow::Error::new)?)),
+            FileFormat::Json => return Ok(whole(table.json())),
+            FileFormat::Safe => (safe_files(sheet, self.erc20.as_ref()), None),
             FileFormat::Merkle => {
-                let amounts = sheet.lines_of(true).map(|(address, line)| (address, line.cumulative.amount));
+                let amounts = lines_of(sheet, true).map(|(address, line)| (address, line.cumulative.amount));
                 let tree = MerkleFile::new(&amounts.collect::<Vec<_>>());
                 let files = tree.iter().map(|tree| format!("{:#}\n", to_json(tree))).collect();
                 (files, tree.map(|tree| tree.root().to_owned()))
             }
         };
-        let others = sheet.lines_of(false).map(|(address, line)| LeftOut {
+        let others = lines_of(sheet, false).map(|(address, line)| LeftOut {
             address: address.to_string(),
             points: line.last.points,
             amount: sheet.decimals.format(line.last.amount),
@@ -229,7 +239,7 @@ impl Export {
             let count = pluralize(&left_out.len(), "address is", "addresses are");
             return Err(Failure::new(
                 format!("{count} not Ethereum's, so nothing was exported:\n{}", left_out_text(&left_out).trim_end()),
-                "add --ethereum-only, and pay these from --format csv with the same --budget and --decimals",
+                "add --ethereum-only, and pay these from an export with --format csv",
             ));
         }
         if files.is_empty() {
@@ -239,61 +249,39 @@ impl Export {
         Ok(Contents { files: files.into_iter().map(String::into_bytes).collect(), root, left_out })
     }
 
-    /// Returns the paths; none for standard output.
-    fn write(&self, files: &[Vec<u8>]) -> Result<Vec<String>, Failure> {
-        let paths = match (self.out_file.as_deref().filter(|path| *path != Path::new("-")), files) {
-            (None, [file]) => return print_bytes(file).map(|()| Vec::new()),
-            (None, _) => {
-                let message =
-                    format!("Safe reads {SAFE_ROWS} transfers from a file, so this needs {} files", files.len());
-                return Err(Failure::usage(message, "add --out-file safe.csv, which writes safe-1.csv and so on"));
-            }
-            (Some(path), [_]) => vec![path.to_owned()],
-            (Some(path), _) => (1..=files.len()).map(|number| numbered(path, number)).collect(),
-        };
-        if let Some(path) = paths.iter().find(|path| !self.force && path.exists()) {
-            let failure = Failure::new("the file exists already", "name another file, or replace it with --force");
-            return Err(failure.at(path.display().to_string()));
-        }
-        for (path, file) in paths.iter().zip(files) {
-            let written =
-                if self.force { net::files::replace_file(path, file) } else { net::files::write_new(path, file) };
-            written.map_err(|error| {
-                Failure::new(format!("the file cannot be written: {error}"), "check the folder and the free disk space")
-                    .at(path.display().to_string())
-            })?;
-        }
-        Ok(paths.iter().map(|path| path.display().to_string()).collect())
-    }
-
-    fn report_text(&self, report: &Report) -> String {
+    fn report_text(&self, report: &Report, has_price: bool) -> String {
         let unit = match (self.format, &self.erc20) {
             (FileFormat::Safe, Some(contract)) => format!(" of the token {contract}"),
             (FileFormat::Safe, None) => " of the chain's own coin; --erc20 names a token".into(),
-            (FileFormat::Merkle, _) => format!(" with {}", pluralize(&self.decimals, "decimal", "decimals")),
-            (FileFormat::Csv, _) => String::new(),
+            (FileFormat::Merkle, _) => format!(" with {}", pluralize(&report.decimals, "decimal", "decimals")),
+            (FileFormat::Csv | FileFormat::Json, _) => String::new(),
         };
         let unpaid = pluralize(&report.rounded_to_zero, "address", "addresses");
-        let has_amounts = self.budget.is_some() || self.format != FileFormat::Csv;
+        let has_amounts = has_price || self.format.is_for_ethereum();
         let rows = [
             ("payout", Some(field(&report.name))),
             ("addresses", Some(field(&report.addresses))),
             ("points", Some(field(&report.points))),
+            (
+                "returned",
+                (report.returned_points > 0)
+                    .then(|| format!("{}, not exported", pluralize(&report.returned_points, "point", "points"))),
+            ),
             ("amount", has_amounts.then(|| format!("{}{unit}", report.amount))),
             ("left over", report.remainder.clone()),
             ("get nothing", (report.rounded_to_zero > 0).then(|| format!("{unpaid}, because of rounding"))),
             ("cumulative", report.cumulative_amount.clone()),
             ("root", report.root.clone()),
         ];
-        let files = report.files.iter().map(|file| ("wrote", file.clone()));
-        let rows: Vec<_> = rows.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(files).collect();
+        let files = report.files.iter().map(|file| ("wrote", Some(file.clone())));
+        let removed = report.removed_files.iter().map(|file| ("removed", Some(file.clone())));
+        let facts = known_pairs(rows.into_iter().chain(files).chain(removed));
         if report.left_out.is_empty() {
-            return pairs(&rows);
+            return facts;
         }
         let count = pluralize(&report.left_out.len(), "address is", "addresses are");
         format!(
-            "{}\n{count} in these figures, but not in the file; see --format csv:\n{}",
-            pairs(&rows),
+            "{facts}\n{count} in these figures, but not in the file; see --format csv:\n{}",
             left_out_text(&report.left_out)
         )
     }
@@ -301,17 +289,6 @@ impl Export {
 
 fn too_large(_: AmountError) -> Failure {
     Failure::usage("the amounts are too large", "use fewer --decimals, or a smaller --budget")
-}
-
-/// `safe.csv` becomes `safe-2.csv`.
-fn numbered(path: &Path, number: usize) -> PathBuf {
-    let mut name = path.file_stem().unwrap_or_default().to_owned();
-    name.push(format!("-{number}"));
-    if let Some(extension) = path.extension() {
-        name.push(".");
-        name.push(extension);
-    }
-    path.with_file_name(name)
 }
 
 fn left_out_text(left_out: &[LeftOut]) -> String {

@@ -1,5 +1,7 @@
 //! Reads whole payouts from a super, and checks their rows.
 
+use std::collections::BTreeSet;
+
 use api::view::{PayoutRowView, PayoutRows, PayoutView, Payouts};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -12,8 +14,16 @@ use super::ROUTE;
 /// Maximum number of pages to read of a list: a million items.
 const MAX_PAGES: usize = 1_000;
 
-/// A payout with all its rows, which match its digest.
-pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Vec<PayoutRow>), Failure> {
+/// All rows of a payout, which match its digest.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Rows {
+    pub all: Vec<PayoutRow>,
+    /// The positions of the returned ones.
+    pub returned: BTreeSet<usize>,
+}
+
+/// A payout with its rows.
+pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Failure> {
     let route = format!("{ROUTE}/{name}/rows?limit=1000");
     let PayoutRows { payout, mut rows, mut links } = api.read(&route).await?;
     for _ in 0..MAX_PAGES {
@@ -25,7 +35,7 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Vec<Payout
     let rows = checked(&payout, rows).ok_or_else(|| {
         Failure::new(
             format!("the rows of the payout {name} do not match its digest, so nothing was exported"),
-            "export it from another super, and run `pingward audit` on this one",
+            "if no rows were returned meanwhile, export it from another super, and run `pingward audit` on this one",
         )
         .at(api.address())
     })?;
@@ -47,7 +57,8 @@ pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutVie
     Err(Failure::new("the list of earlier payouts has a gap", "export from another super").at(api.address()))
 }
 
-fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Vec<PayoutRow>> {
+fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Rows> {
+    let returned: BTreeSet<usize> = rows.iter().enumerate().filter(|(_, row)| row.returned).map(|(at, _)| at).collect();
     let convert = |row: PayoutRowView| {
         Some(PayoutRow {
             points_before: None,
@@ -60,7 +71,8 @@ fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Vec<PayoutRo
     };
     let rows = rows.into_iter().map(convert).collect::<Option<Vec<_>>>()?;
     let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
-    (rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points)).then_some(rows)
+    let is_whole = rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points);
+    (is_whole && returned.len() as u64 == payout.returned.members).then_some(Rows { all: rows, returned })
 }
 
 #[cfg(test)]
@@ -79,7 +91,9 @@ mod tests {
         let payout = PayoutView { points: 12, digest: rows_digest(&stored).to_string(), ..payout() };
         let row = |address, points| json!({ "node": KEY, "address": address, "points": points });
         let read = |rows: Value| checked(&payout, decode(&rows).unwrap());
-        assert_eq!(read(json!([row(FIRST, 7), row(SECOND, 5)])), Some(stored));
+        assert_eq!(read(json!([row(FIRST, 7), row(SECOND, 5)])), Some(Rows { all: stored, returned: BTreeSet::new() }));
+        let returned = json!({ "node": KEY, "address": SECOND, "points": 5, "returned": true });
+        assert_eq!(read(json!([row(FIRST, 7), returned])), None, "it was returned while the pages were read");
         for rows in
             [json!([row(FIRST, 7)]), json!([row(FIRST, 7), row(FIRST, 5)]), json!([row(FIRST, 6), row(SECOND, 6)])]
         {

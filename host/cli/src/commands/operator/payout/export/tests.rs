@@ -1,7 +1,9 @@
+use api::view::{MembersAndPoints, PayoutView};
 use clap::{Command, FromArgMatches as _};
 
-use super::super::sheet::tests::{FIRST, SECOND, rows, sheet};
-use super::super::tests::payout;
+use super::super::sheet::SAFE_HEADER;
+use super::super::sheet::tests::{FIRST, SECOND, add, sheet};
+use super::super::tests::{payout, priced_payout};
 use super::*;
 
 fn try_export(options: &str) -> Result<Export, clap::Error> {
@@ -17,14 +19,14 @@ fn export(options: &str) -> Export {
 fn other_kinds_of_address_are_left_out_only_on_request_and_keep_their_shares() {
     let sheet = sheet(&[(FIRST, 30), ("account 7", 10)], Some(100), 0);
     for format in ["safe", "merkle"] {
-        let refusal = export(&format!("--format {format}")).contents(&sheet).unwrap_err();
+        let refusal = export(&format!("--format {format}")).contents(&sheet, false).unwrap_err();
         assert_eq!(
             refusal.message,
             "1 address is not Ethereum's, so nothing was exported:\n  account 7: 10 points, amount 25"
         );
 
         let Contents { files, left_out, .. } =
-            export(&format!("--format {format} --ethereum-only")).contents(&sheet).unwrap();
+            export(&format!("--format {format} --ethereum-only")).contents(&sheet, false).unwrap();
         let file = String::from_utf8_lossy(&files[0]);
         assert!(file.contains(FIRST) && !file.contains("account"), "{file}");
         assert!(file.contains(",75,") || file.contains("\"75\""), "{file}");
@@ -35,33 +37,72 @@ fn other_kinds_of_address_are_left_out_only_on_request_and_keep_their_shares() {
 #[test]
 fn an_empty_payout_has_only_a_csv_file() {
     let sheet = sheet(&[], Some(100), 0);
-    assert_eq!(export("").contents(&sheet).unwrap().files, [b"address,points,nodes\n"]);
+    assert_eq!(export("").contents(&sheet, false).unwrap().files, [b"address,points,nodes\n"]);
     for options in ["--format safe", "--format merkle"] {
-        assert!(export(options).contents(&sheet).unwrap_err().message.contains("pays nothing"));
+        assert!(export(options).contents(&sheet, false).unwrap_err().message.contains("pays nothing"));
     }
 }
 
 #[test]
 fn a_cumulative_tree_has_the_addresses_of_earlier_payouts() {
     let mut sheet = sheet(&[(FIRST, 3), (SECOND, 4)], None, 2);
-    sheet.add(&rows(&[(SECOND, 5)]), None).unwrap();
-    let Contents { files, root, .. } = export("--format merkle --cumulative").contents(&sheet).unwrap();
+    add(&mut sheet, &[(SECOND, 5)], None);
+    let Contents { files, root, .. } = export("--format merkle --cumulative").contents(&sheet, false).unwrap();
     let tree: serde_json::Value = serde_json::from_slice(&files[0]).unwrap();
     assert_eq!([0, 1].map(|at| tree["values"][at]["value"][1].as_str().unwrap()), ["300", "900"]);
     assert_eq!(tree["tree"][0], root.unwrap());
 }
 
+/// The value of each price; `-` for none.
+fn prices(options: &str, payouts: &[PayoutView]) -> Result<String, Failure> {
+    let each = export(&format!("--cumulative {options}")).prices(payouts)?.each;
+    Ok(each.iter().map(|price| price.as_ref().map_or("-", |price| price.value.as_str())).collect::<Vec<_>>().join(" "))
+}
+
 #[test]
-fn each_earlier_payout_with_points_needs_exactly_one_budget() {
-    let earlier =
-        [("january", 5), ("february", 0)].map(|(name, points)| PayoutView { name: name.into(), points, ..payout() });
-    let budgets = |options: &str| export(&format!("--cumulative --decimals 1 {options}")).earlier_budgets(&earlier);
-    assert_eq!(budgets(""), Ok(vec![None, None]));
-    assert_eq!(budgets("--budget 9 --earlier-budget January=0.5"), Ok(vec![Some(5), None]));
+fn each_payout_with_points_and_no_price_needs_exactly_one_budget() {
+    let payouts = [("january", 5), ("february", 0), ("march", 5)].map(|(name, points)| PayoutView {
+        name: name.into(),
+        points,
+        ..payout()
+    });
+    let budgets = |options: &str| prices(&format!("--decimals 1 {options}"), &payouts);
+    assert_eq!(budgets("").unwrap(), "- - -");
+    assert_eq!(budgets("--budget 9 --earlier-budget January=0.5").unwrap(), "0.5 - 9");
+    assert_eq!(budgets("--budget 9 --earlier-budget january=0").unwrap(), "0 - 9");
     assert_eq!(budgets("--budget 9").unwrap_err().hint.unwrap(), "add --earlier-budget january=TOKENS");
+    assert_eq!(budgets("--earlier-budget january=1").unwrap_err().hint.unwrap(), "add --budget TOKENS");
     for wrong in ["march=1", "january=1,000", "january=1 --earlier-budget january=1"] {
         assert!(budgets(&format!("--budget 9 --earlier-budget {wrong}")).unwrap_err().is_usage_error, "{wrong}");
     }
+}
+
+#[test]
+fn a_stored_price_needs_no_option_and_yields_to_none() {
+    let mut first = PayoutView { name: "january".into(), ..priced_payout() };
+    (first.terms.rate, first.terms.budget) = (None, Some("100".into()));
+    let mut payouts = [first, priced_payout()];
+    for options in ["", "--decimals 2 --earlier-budget january=100.00"] {
+        assert_eq!(prices(options, &payouts).unwrap(), "100 0.25");
+    }
+    for options in ["--budget 5", "--decimals 18", "--earlier-budget january=1000"] {
+        assert!(prices(options, &payouts).unwrap_err().message.contains("was closed with"), "{options}");
+    }
+    payouts[0].terms.decimals = Some(0);
+    assert!(prices("", &payouts).unwrap_err().message.contains("--decimals 0, and this export has 2"));
+    payouts[0].returned = MembersAndPoints { members: 2, points: 30 };
+    assert_eq!(prices("", &payouts).unwrap(), "- 0.25", "a mistake that was returned is no obstacle");
+}
+
+#[test]
+fn defaults_that_are_rarely_meant_get_a_warning() {
+    let count = |options, payout| {
+        let export = export(options);
+        export.warnings(&export.prices(&[payout]).unwrap()).count()
+    };
+    let options = ["", "--budget 5", "--budget 5 --decimals 0", "--format safe", "--format merkle"];
+    assert_eq!(options.map(|options| count(options, payout())), [0, 1, 0, 1, 2]);
+    assert_eq!(count("--format merkle", priced_payout()), 0);
 }
 
 #[test]
@@ -84,7 +125,22 @@ fn several_files_are_numbered_and_replace_none() {
     let command = Export { out_file: Some(path("2027.01.csv")), ..export("") };
     assert_eq!(command.write(&files).unwrap_err().message, "the file exists already");
     assert!(!path("2027.01-1.csv").exists());
-    let written = Export { force: true, ..command }.write(&files).unwrap();
+    let written = Export { force: true, ..command }.write(&files).unwrap().files;
     assert_eq!(written.iter().map(|path| std::fs::read(path).unwrap()).collect::<Vec<_>>(), files);
     assert!(written[1].ends_with("/2027.01-2.csv"), "{written:?}");
+}
+
+#[test]
+fn no_file_of_an_earlier_export_for_safe_stays() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |count: usize, force| {
+        let command = Export { out_file: Some(folder.path().join("pay.csv")), force, ..export("--format safe") };
+        command.write(&vec![SAFE_HEADER.as_bytes().to_vec(); count]).map(|written| written.removed.len())
+    };
+    let others = [("pay-01.csv", SAFE_HEADER), ("pay-9.csv", "address,points,nodes\n"), ("payout-1.csv", SAFE_HEADER)];
+    others.iter().for_each(|(name, text)| std::fs::write(folder.path().join(name), text).unwrap());
+    assert_eq!(write(3, false), Ok(0));
+    assert!(write(1, false).is_err());
+    assert_eq!([2, 1, 2].map(|count| write(count, true).unwrap()), [1, 2, 1]);
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), others.len() + 2);
 }

@@ -1,0 +1,96 @@
+//! Writes the files of an export, so that no transfers of an earlier export stay beside them.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use commands::failure::Failure;
+use commands::text::print_bytes;
+
+use super::super::sheet::{SAFE_HEADER, SAFE_ROWS};
+use super::{Export, FileFormat};
+
+/// The files that an export has changed; none if it went to standard output.
+#[derive(Debug, Default)]
+pub struct Written {
+    pub files: Vec<String>,
+    /// Files of an earlier export that no new one replaces.
+    pub removed: Vec<String>,
+}
+
+impl Export {
+    pub(super) fn write(&self, files: &[Vec<u8>]) -> Result<Written, Failure> {
+        let Some(path) = self.out_file.as_deref().filter(|path| *path != Path::new("-")) else {
+            if let [file] = files {
+                return print_bytes(file).map(|()| Written::default());
+            }
+            let message = format!("Safe reads {SAFE_ROWS} transfers from a file, so this needs {} files", files.len());
+            return Err(Failure::usage(message, "add --out-file safe.csv, which writes safe-1.csv and so on"));
+        };
+        let paths = match files.len() {
+            1 => vec![path.to_owned()],
+            count => (1..=count).map(|number| numbered(path, number)).collect(),
+        };
+        let old = if self.format == FileFormat::Safe { safe_files(path).map_err(failed(path))? } else { Vec::new() };
+        if let Some(path) = paths.iter().chain(&old).find(|path| !self.force && path.exists()) {
+            let failure = Failure::new("the file exists already", "name another file, or replace it with --force");
+            return Err(failure.at(path.display().to_string()));
+        }
+        // All old files go first, so that a failure leaves no mixture of two exports.
+        old.iter().try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
+        for (path, file) in paths.iter().zip(files) {
+            let written =
+                if self.force { net::files::replace_file(path, file) } else { net::files::write_new(path, file) };
+            written.map_err(failed(path))?;
+        }
+        let text = |path: &PathBuf| path.display().to_string();
+        let removed = old.iter().filter(|path| !paths.contains(path)).map(text).collect();
+        Ok(Written { files: paths.iter().map(text).collect(), removed })
+    }
+}
+
+fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| {
+        Failure::new(format!("the file cannot be written: {error}"), "check the folder and the free disk space")
+            .at(path.display().to_string())
+    }
+}
+
+/// The files with transfers for Safe that an export to `path` may have written.
+fn safe_files(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut found = Vec::new();
+    for entry in entries {
+        let sibling = path.with_file_name(entry?.file_name());
+        let stem = sibling.file_stem().unwrap_or_default().to_string_lossy();
+        let number = stem.rsplit_once('-').and_then(|(_, number)| number.parse::<usize>().ok());
+        if (sibling == path || number.is_some_and(|number| sibling == numbered(path, number))) && is_for_safe(&sibling)
+        {
+            found.push(sibling);
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+fn is_for_safe(path: &Path) -> bool {
+    let mut start = [0; SAFE_HEADER.len()];
+    path.is_file()
+        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
+        && start.as_slice() == SAFE_HEADER.as_bytes()
+}
+
+/// `safe.csv` becomes `safe-2.csv`.
+fn numbered(path: &Path, number: usize) -> PathBuf {
+    let mut name = path.file_stem().unwrap_or_default().to_owned();
+    name.push(format!("-{number}"));
+    if let Some(extension) = path.extension() {
+        name.push(".");
+        name.push(extension);
+    }
+    path.with_file_name(name)
+}

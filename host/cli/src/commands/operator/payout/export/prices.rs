@@ -1,0 +1,100 @@
+//! The price of each payout in an export: the one that it was closed with, or else a budget from the command line.
+
+use api::view::{PayoutTerms, PayoutView};
+use commands::failure::Failure;
+use kernel::points::amounts::{Basis, Decimals, Price};
+
+use super::Export;
+
+/// The prices of an export, all with the same decimals.
+#[derive(Debug)]
+pub struct Prices {
+    pub decimals: Decimals,
+    /// Whether neither a payout nor an option names the decimals.
+    pub lacks_decimals: bool,
+    /// One for each payout. `None` means one token for a point.
+    pub each: Vec<Option<Price>>,
+}
+
+/// Whether a payout has rows that are not returned. The price of any other one does not matter.
+pub fn has_points(payout: &PayoutView) -> bool {
+    payout.points > payout.returned.points
+}
+
+impl Export {
+    /// The last of `payouts` is the exported one, and the others are those that a cumulative export adds.
+    pub(super) fn prices(&self, payouts: &[PayoutView]) -> Result<Prices, Failure> {
+        let paying = payouts.iter().rev().filter(|payout| has_points(payout));
+        let named = self.decimals.or_else(|| paying.chain(payouts.last()).find_map(|payout| payout.terms.decimals));
+        let decimals = Decimals::new(named.unwrap_or(0));
+        let (mut each, mut lacking) = (Vec::new(), Vec::new());
+        for (payout, budget) in payouts.iter().zip(self.budgets(payouts)?) {
+            let is_last = each.len() + 1 == payouts.len();
+            let option = if is_last { "--budget ".into() } else { format!("--earlier-budget {}=", payout.name) };
+            let given = budget.map(|tokens| parse_budget(&option, tokens, decimals)).transpose()?;
+            let price = match stored_price(&payout.terms) {
+                Some(stored) if stored.decimals == decimals && given.as_ref().is_none_or(|it| *it == stored) => {
+                    Some(stored)
+                }
+                Some(stored) if has_points(payout) => return Err(conflict(payout, &stored, decimals)),
+                Some(_) | None => given,
+            };
+            if price.is_none() && has_points(payout) {
+                lacking.push(format!("{option}TOKENS"));
+            }
+            each.push(price);
+        }
+        // A guessed budget would move money.
+        if !lacking.is_empty() && each.iter().any(Option::is_some) {
+            let message = "cumulative amounts need the budget of each payout that was closed without a price";
+            return Err(Failure::usage(message, format!("add {}", lacking.join(" "))));
+        }
+        Ok(Prices { decimals, lacks_decimals: named.is_none(), each })
+    }
+
+    /// The budget that the options give to each payout.
+    fn budgets(&self, payouts: &[PayoutView]) -> Result<Vec<Option<&str>>, Failure> {
+        let mut budgets = vec![None; payouts.len().saturating_sub(1)];
+        for (name, tokens) in &self.earlier_budget {
+            let found = payouts.iter().zip(&mut budgets).find(|(payout, _)| payout.name.eq_ignore_ascii_case(name));
+            let Some((_, budget)) = found else {
+                let message = format!("--earlier-budget: no payout before {} has the name {name}", self.name);
+                return Err(Failure::usage(message, "`pingward payout list` shows the names"));
+            };
+            if budget.replace(tokens.as_str()).is_some() {
+                let message = format!("--earlier-budget names {name} twice");
+                return Err(Failure::usage(message, "give each payout one budget"));
+            }
+        }
+        budgets.push(self.budget.as_deref());
+        Ok(budgets)
+    }
+}
+
+fn stored_price(terms: &PayoutTerms) -> Option<Price> {
+    let rate = terms.rate.clone().map(|rate| (Basis::Rate, rate));
+    let (basis, value) = rate.or_else(|| Some((Basis::Budget, terms.budget.clone()?)))?;
+    Some(Price { basis, value, decimals: Decimals::new(terms.decimals.unwrap_or(0)) })
+}
+
+/// Unlike [`Price::new`], this accepts zero, which stands for an earlier payout that was never paid.
+fn parse_budget(option: &str, tokens: &str, decimals: Decimals) -> Result<Price, Failure> {
+    let units = decimals.parse(tokens);
+    let units = units.map_err(|error| Failure::usage(format!("cannot use `{option}{tokens}`"), error.to_string()))?;
+    Ok(Price { basis: Basis::Budget, value: decimals.format(units), decimals })
+}
+
+/// Owners see the amounts of the stored price, so a file must not have other ones.
+fn conflict(payout: &PayoutView, stored: &Price, decimals: Decimals) -> Failure {
+    let option = if stored.basis == Basis::Rate { "--rate" } else { "--budget" };
+    let (name, value, own) = (&payout.name, &stored.value, stored.decimals.get());
+    let other =
+        if stored.decimals == decimals { "another budget".into() } else { format!("{} decimals", decimals.get()) };
+    Failure::usage(
+        format!("the payout {name} was closed with {option} {value} --decimals {own}, and this export has {other}"),
+        format!(
+            "an export needs no option for a stored price, and adds only payouts with equal decimals; if that price \
+             is wrong and unpaid, run `pingward payout return {name}` and close another payout"
+        ),
+    )
+}
