@@ -129,9 +129,13 @@ fn prepare_for(shell: &mut Shell, line: &str, is_broken: bool) {
             });
         }
         _ if line.contains("curl") => assert_no_stale_answer_after_two_rounds(shell, "mirror-2"),
-        _ if line.starts_with("kill") => {
+        _ if line.starts_with("pingward owner") => {
             wait_for_balancer(shell, &FRESH);
             assert_only_fresh_mirrors_were_paid(shell);
+        }
+        _ if line.starts_with("kill") => {
+            let paid = shell.json("pingward earnings --config mirror-1/node.toml")["payouts"].take();
+            assert!(paid[0]["address"] == "account-1" && paid[0]["amount"].is_string(), "{paid}");
             assert!(shell.run_ok("pingward audit --config super-1/node.toml").contains("confirmed: no difference"));
         }
         _ => {}

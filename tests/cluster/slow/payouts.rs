@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 
 use cluster::kit::{WebServer, free_address};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::lab::{Lab, SUPERS, column};
 
@@ -107,6 +107,30 @@ fn points_paid_once(lab: &mut Lab, name: &str) -> i64 {
     paid
 }
 
+/// `script` provides the terminal. The command must ask although its output goes to a pipe.
+fn change_the_address_during_the_question(lab: &mut Lab, address: &str) {
+    let wait = "timeout 60 sh -c 'until grep -qs y/N terminal.log; do sleep 0.1; done'";
+    let change = format!("pingward owner payout-address {address} --key solo/node.key >change.log 2>&1");
+    let close = "pingward payout close 2027-03 --token-file admin.token | cat";
+    let printed = lab.run(&format!("{{ {wait}; {change}; echo y; }} | script -qfc '{close}' terminal.log"));
+    assert!(printed.contains(SOLO_ADDRESS) && printed.contains("nothing was closed"), "{printed}");
+}
+
+/// The transfer to `solo` has failed. Its points go back, and a payout with a price pays them to another address.
+fn return_and_pay_again(lab: &mut Lab, points: i64) {
+    let command = format!("pingward payout return 2027-02 {SOLO_ADDRESS} --token-file admin.token --yes");
+    assert_eq!([points, 0], [(); 2].map(|()| number(&lab.json(&command)["returned"]["points"])));
+    assert!(!lab.run("pingward payout export 2027-02").contains(SOLO_ADDRESS));
+    change_the_address_during_the_question(lab, "+4915112345678");
+    let closed_ms = number(&lab.json("pingward payout show 2027-02")["payout"]["time_ms"]);
+    let until = format!("$(date -u -d @{} +%FT%TZ)", closed_ms / 1_000 + 1);
+    let close = format!("pingward payout close 2027-03 --until {until} --rate 2 --decimals 2 --token-file admin.token");
+    lab.wait_for(&close, |_| true);
+    let line = json!({ "address": "+4915112345678", "points": points, "nodes": 1, "amount": (2 * points).to_string() });
+    assert_eq!(lab.json("pingward payout export 2027-03 --format json"), json!([line]));
+    assert_eq!(lab.json("pingward earnings solo")["total"]["points"], points);
+}
+
 #[test]
 fn every_point_is_paid_out_once_although_the_leader_is_killed() {
     let mut lab = Lab::new("http");
@@ -125,8 +149,9 @@ fn every_point_is_paid_out_once_although_the_leader_is_killed() {
     lab.refused(export, SOLO_ADDRESS);
     assert_eq!(lab.json(&format!("{export} --ethereum-only"))["left_out"][0]["points"], solo);
     let tree: Value = serde_json::from_slice(&std::fs::read(lab.path("tree.json")).unwrap()).unwrap();
-    assert_eq!(tree["values"], serde_json::json!([{ "value": [HOME_ADDRESS, home.to_string()], "treeIndex": 0 }]));
+    assert_eq!(tree["values"], json!([{ "value": [HOME_ADDRESS, home.to_string()], "treeIndex": 0 }]));
 
+    return_and_pay_again(&mut lab, solo);
     let report = lab.json("pingward audit --token-file admin.token");
     assert_eq!(report["result"], "confirmed", "{report}");
 }
