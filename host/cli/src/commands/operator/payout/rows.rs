@@ -25,7 +25,7 @@ pub struct Rows {
 /// A payout with its rows.
 pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Failure> {
     let route = format!("{ROUTE}/{name}/rows?limit=1000");
-    let PayoutRows { payout, mut rows, mut links } = api.read(&route).await?;
+    let PayoutRows { payout, mut rows, mut links, .. } = api.read(&route).await?;
     for _ in 0..MAX_PAGES {
         let Some(next) = links.next else { break };
         let page: PayoutRows = api.read(&format!("{route}&after={next}")).await?;
