@@ -42,6 +42,7 @@ pub struct ChangesAfterBackup {
 }
 
 impl RestoreView {
+    /// Converts a report.
     pub fn of(report: &RestoreReport) -> Self {
         let view = |Finding { subject, count, examples, .. }: &Finding| ChangesAfterBackup {
             kind: subject.name().into(),
