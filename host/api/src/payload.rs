@@ -259,7 +259,7 @@ pub struct PayoutAddressPayload {
     /// The node, 64 hex digits; the default is the signer. An owner key must name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// One public line of at most 256 bytes; `null` clears the address. The checksum of an Ethereum address is tested.
+    /// One line of at most 256 bytes; `null` clears the address. The checksum of an Ethereum address is tested.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required = true)]
     pub address: Option<String>,

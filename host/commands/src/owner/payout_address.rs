@@ -19,7 +19,8 @@ use crate::text::{Columns, field, note, short};
 /// The operator's next payout then includes all earned points that you have not claimed. The owner key signs if the node
 /// has one, otherwise the node's key. With --owner-key and no node, all nodes of that owner get the address.
 ///
-/// The checksum of an Ethereum address is tested. Any other address is text for the operator. Addresses are public.
+/// The checksum of an Ethereum address is tested. Any other address is text for the operator.
+/// Addresses are public, unless the network sets `payouts.hide_addresses`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward owner payout-address ADDRESS --config node.toml

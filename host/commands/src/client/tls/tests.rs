@@ -122,7 +122,7 @@ async fn a_server_without_tls_is_recognised() {
 
 #[test]
 fn a_machine_without_authorities_gets_a_hint() {
-    let missing = rustls_native_certs::load_certs_from_paths(Some(std::path::Path::new("/nowhere/ca.pem")), None);
+    let missing = rustls_native_certs::load_certs_from_paths(Some(Path::new("/nowhere/ca.pem")), None);
     let failure = Tls::trusting(missing).unwrap_err();
     assert!(failure.message.contains("/nowhere/ca.pem"), "{failure}");
     assert!(failure.hint.unwrap().contains("ca-certificates"));
