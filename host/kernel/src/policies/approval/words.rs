@@ -90,7 +90,12 @@ impl State {
             ],
         );
         let total = format!("when requested, it would have paid {}:", payout.paid.describe());
-        let addresses = receivers(rows.iter().map(|row| (row.address.as_str(), row.points)));
+        // Everybody can read a request.
+        let addresses = if self.hides_payout_addresses() {
+            receivers(rows.iter().map(|row| (row.node, row.points)))
+        } else {
+            receivers(rows.iter().map(|row| (row.address.as_str(), row.points)))
+        };
         Ok(Some(Words { estimate: [total].into_iter().chain(addresses).collect(), ..words }))
     }
 

@@ -32,7 +32,16 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Fai
         rows.extend(page.rows);
         links = page.links;
     }
+    let is_partial = (rows.len() as u64) < payout.rows || rows.iter().any(|row| row.address == PayoutAddress::HIDDEN);
     let rows = checked(&payout, rows).ok_or_else(|| {
+        if is_partial {
+            return Failure::new(
+                format!(
+                    "this super does not show all rows and addresses of the payout {name}, so nothing was exported"
+                ),
+                "add an operator's token with --token-file FILE, or a super's config with --config FILE",
+            );
+        }
         Failure::new(
             format!("the rows of the payout {name} do not match its digest, so nothing was exported"),
             "if no rows were returned meanwhile, export it from another super, and run `pingward audit` on this one",
