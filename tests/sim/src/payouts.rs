@@ -1,5 +1,5 @@
 //! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
-//! so it repeats each command until it sees the payout, and sometimes long after.
+//! so it repeats each command until it sees the payout, and sometimes long after. It also returns rows, some of them again.
 
 use kernel::{Operation, testing};
 
@@ -12,6 +12,7 @@ pub(crate) const PERIOD_US: Micros = 15 * S;
 /// Probabilities at each check of the operator, in basis points.
 const ADDRESS_BP: u64 = 3_000;
 const REPEAT_BP: u64 = 500;
+const RETURN_BP: u64 = 500;
 
 impl World {
     pub(crate) fn run_payouts(&mut self) {
@@ -28,6 +29,18 @@ impl World {
             let period = self.random.below(closed);
             self.close_period(period);
         }
+        if closed > 0 && self.random.chance_bp(RETURN_BP) {
+            let period = self.random.below(closed);
+            self.return_first_rows(format!("period-{period}"));
+        }
+    }
+
+    fn return_first_rows(&mut self, name: String) {
+        let Some(leader) = self.leader() else { return };
+        let count = 1 + self.random.index(3);
+        let rows = (0..).zip(self.payout_rows(&name).iter().take(count).cloned()).collect();
+        let now_ms = self.stamp(leader);
+        self.propose_all(vec![testing::operate(Operation::ReturnPayout { name, rows }, "", now_ms)]);
     }
 
     fn close_period(&mut self, period: u64) {

@@ -29,6 +29,7 @@ fn a_run_with_the_real_raft_keeps_all_invariants_and_pays_every_point_once() {
     for counter in ["rows paid out", "payouts repeated", "stored payouts compared"] {
         assert!(result.counts.get(counter) > Some(&10), "{counter}: {:#?}", result.counts);
     }
+    assert!(result.counts.contains_key("rows returned"), "{:#?}", result.counts);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The promises about payouts: each point is paid exactly once, to the address that its owner has chosen, and every super
 //! keeps the same rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kernel::members::Member;
@@ -17,6 +17,8 @@ use crate::world::World;
 pub(crate) struct Payouts {
     addresses: BTreeMap<NodeId, String>,
     closed: BTreeMap<String, (Payout, Arc<[PayoutRow]>)>,
+    /// The name and the position of each returned row.
+    returned: BTreeSet<(String, u32)>,
     points: i64,
 }
 
@@ -28,6 +30,11 @@ impl Payouts {
 }
 
 impl World {
+    /// The rows of a closed payout.
+    pub(crate) fn payout_rows(&self, name: &str) -> &[PayoutRow] {
+        self.oracle.payouts.closed.get(name).map_or(&[], |(_, rows)| &rows[..])
+    }
+
     /// Checks a committed command about an address or a payout.
     pub(super) fn check_payouts(&mut self, command: &Command, outcome: &Outcome) {
         if let Command::Owner(request) = command
@@ -37,6 +44,17 @@ impl World {
         }
         if let Some(Operation::ClosePayout { name, minimum }) = command.operation() {
             self.check_closing(name, *minimum, outcome);
+            self.oracle.check_accounts();
+        }
+        if let Some(Operation::ReturnPayout { name, rows }) = command.operation() {
+            for (position, row) in rows {
+                let oracle = &mut self.oracle;
+                if oracle.payouts.returned.insert((name.clone(), *position)) {
+                    oracle.ledger.earn(oracle.state.latest_key(&row.node), row.points.0);
+                    oracle.payouts.points -= row.points.0;
+                    self.count("rows returned");
+                }
+            }
             self.oracle.check_accounts();
         }
     }
@@ -65,7 +83,7 @@ impl World {
             |write: &RowWrite| if let RowWrite::PayoutRows(_, rows) = write { Some(rows.clone()) } else { None };
         let rows = outcome.writes.iter().find_map(rows_of);
         if let Some((first, _)) = oracle.payouts.closed.get(name) {
-            if *is_new || rows.is_some() || **payout != *first {
+            if *is_new || rows.is_some() || (Payout { returned: None, ..(**payout).clone() }) != *first {
                 oracle.report_violation(format!("the payout {name} was closed twice"));
             }
             return self.count("payouts repeated");
