@@ -132,6 +132,16 @@ groups:
         annotations:
           summary: "Members find no place at any super, and earn nothing."
           description: "`pingward status` names the limit. Raise it, or add a super."
+      - alert: PingwardRestoreUnconfirmed
+        expr: |-
+          max by (cluster) ((pingward_restore_unconfirmed and on (cluster, instance) pingward_leading == 1)) == 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A restored cluster closes no payout."
+          description: "`pingward cluster confirm-restore` lists what may be lost."
       - alert: PingwardSlowCommits
         expr: |-
           histogram_quantile(0.99, rate(pingward_commit_seconds_bucket[5m])) > 0.82
