@@ -58,7 +58,7 @@ pub struct ClosePayoutBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutWarning {
     /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_decimals`, `rounded_to_zero`, `price_not_kept`. About a
-    /// return: `same_address`, `other_owner`.
+    /// return: `same_address`, `other_owner`, `price_not_kept`.
     pub code: Cow<'static, str>,
     /// Sentences for people.
     pub text: String,

@@ -218,7 +218,10 @@ async fn returned_rows_are_no_income_and_are_paid_once_by_the_next_payout() {
     let give_back = async |body: Value| rig.operate("POST", "/v1/payouts/a/returns", &body).await;
     let before = rig.fingerprint();
     let shown = give_back(json!({ "address": "DE02 1203", "dry_run": true })).await.ok();
-    assert_eq!(json!([shown["returned"], column(&shown["warnings"], "code")]), json!([share(2, 30), ["same_address"]]));
+    assert_eq!(
+        json!([shown["returned"], column(&shown["warnings"], "code")]),
+        json!([share(2, 30), ["same_address", "price_not_kept"]])
+    );
     assert_eq!(give_back(json!({ "address": "DE02" })).await.code(), "not_in_payout");
     assert_eq!(give_back(json!({ "address": "" })).await.code(), "bad_json");
     assert_eq!(rig.operate("POST", "/v1/payouts/b/returns", &json!({})).await.code(), "unknown_payout");

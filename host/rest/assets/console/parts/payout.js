@@ -4,7 +4,7 @@ import { html } from "../vendor/preact.js";
 import { Problem, send } from "../lib/api.js";
 import { count, nodeName, number, time } from "../lib/format.js";
 import { ZONES } from "../lib/periods.js";
-import { Facts, code, withCode } from "./basics.js";
+import { Facts, Notice, code, withCode } from "./basics.js";
 import { ExactField } from "./fields.js";
 import { Table } from "./table.js";
 
@@ -52,6 +52,7 @@ function Preview({ preview }) {
   const { paid, changed_addresses: changed } = preview;
   const terms = { "Earned before": cutOffOf(preview), Price: priceOf(preview), "Amount in all": preview.amount };
   return html`
+    ${changed > 0 && html`<${Notice} tone="warn" title="${count(changed, "row has", "rows have")} a new or changed address: see below" />`}
     ${warningsOf(preview)}
     <p>This moves the earned points out, and uses up the name.
       ${preview.until_ms == null && " Rounds and claims until you confirm change these figures."}</p>
@@ -81,7 +82,7 @@ export const closePayout = {
   fields: html`
     <${ExactField} label="Name, such as 2027-01" name="name" required />
     <div class="field-row">
-      <${ExactField} label="Pay through this month or day; empty for all points" name="until" placeholder="YYYY-MM" />
+      <${ExactField} label="Last month or day to pay; empty for all" name="until" placeholder="YYYY-MM" />
       <select name="tz" aria-label="Time zone">${ZONES.map((zone) => html`<option defaultSelected=${zone === "UTC"}>${zone}</option>`)}</select>
     </div>
     <div class="field-row">

@@ -27,7 +27,7 @@ function Rows({ payout }) {
     gapMs: Infinity,
   });
   const actions = html`
-    <${Search} label="Name, key, owner or address" value=${q} onInput=${(event) => setQuery({ q: event.target.value, rows: "" })} />
+    <${Search} label="Name, key or address" value=${q} onInput=${(event) => setQuery({ q: event.target.value, rows: "" })} />
     <${Download} path="${path}?format=csv" name="payout-${payout.name}.csv">Download as CSV<//>`;
   const table = ({ total }) => html`
     <${RowTable} rows=${page.rows} showNode=${nodeLink} none=${search ? "No row matches." : "Nobody was paid."}

@@ -38,10 +38,10 @@ pub async fn return_rows(
     app.require_level(FeatureLevel::SIX).await?;
     let mut payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;
-    let (name, checked_reason) = (payout.name.clone(), reason.clone());
+    let (before, checked_reason) = (payout.clone(), reason.clone());
     let plan = move |state: &Cluster| -> Result<_, Rejection> {
         state.check_reason(&checked_reason)?;
-        Ok((state.plan_return(&name, &rows)?, warnings::about_return(state, &rows), rows))
+        Ok((state.plan_return(&before.name, &rows)?, warnings::about_return(state, &before, &rows), rows))
     };
     let (returned, warnings, rows) = app.read_limited(Freshness::LOCAL, &app.capacity.lists, plan).await?.body?;
     if !dry_run {

@@ -48,7 +48,8 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
 
 /// The points of a payout's period that it does not pay.
 fn waiting_points(payout: &Payout) -> i64 {
-    payout.without_address.points.plus(payout.below_minimum.points).plus(payout.expelled.points).0
+    let shares = [payout.without_address, payout.below_minimum, payout.expelled, payout.returned_share()];
+    shares.iter().map(|share| share.points.0).fold(0, i64::saturating_add)
 }
 
 /// The runs of letters and of digits in a name, without capitals and leading zeros.
@@ -95,8 +96,8 @@ pub fn about_amounts(payout: &Payout, rows: &[PayoutRow], has_decimals: bool) ->
     warnings
 }
 
-/// Warnings about where returned rows would be paid next.
-pub fn about_return(state: &Cluster, rows: &[(u32, PayoutRow)]) -> Vec<PayoutWarning> {
+/// Warnings about how returned rows would be paid next.
+pub fn about_return(state: &Cluster, payout: &Payout, rows: &[(u32, PayoutRow)]) -> Vec<PayoutWarning> {
     // A member that was removed comes back with the owner and the address of its row.
     let members = |is_affected: fn(Option<&Member>, &PayoutRow) -> bool| {
         let member = |row: &PayoutRow| state.members.get(&state.latest_key(&row.node));
@@ -114,7 +115,11 @@ pub fn about_return(state: &Cluster, rows: &[(u32, PayoutRow)]) -> Vec<PayoutWar
         let text = format!("The owner of {members} has changed since the payout. The present owner gets the points.");
         PayoutWarning::new(Code::OtherOwner, text)
     });
-    same_address.into_iter().chain(other_owner).collect()
+    let other_price = (payout.price.is_some() && !rows.is_empty()).then(|| {
+        let text = "The points do not keep the price of this payout: a later payout pays them at its own price.";
+        PayoutWarning::new(Code::PriceNotKept, text)
+    });
+    same_address.into_iter().chain(other_owner).chain(other_price).collect()
 }
 
 #[cfg(test)]
