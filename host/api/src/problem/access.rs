@@ -6,7 +6,7 @@ use kernel::base::limits::KEY_REPLACEMENTS_DAY;
 use kernel::members::admission::AdmissionError;
 use kernel::members::owner::key::KeyError;
 use kernel::operator::names::OperatorError;
-use kernel::policies::approval::ApprovalError;
+use kernel::policies::approval::{ApprovalError, Scope};
 use kernel::signed::{Proof, ProofError};
 
 use super::{Code, Problem};
@@ -88,13 +88,12 @@ impl From<ApprovalError> for Problem {
             }
             ApprovalError::Requested { scope, number, signed, needed, missing } => {
                 let lack = Self::from(ApprovalError::TooFew { signed, needed, missing });
-                let detail = format!(
-                    "{scope} need approvers, so nothing was done; request {number} has too few {}",
-                    lack.detail
-                );
+                let what = if scope == Scope::Payouts { "payouts and the owners of new members" } else { scope.name() };
+                let detail =
+                    format!("{what} need approvers, so nothing was done; request {number} has too few {}", lack.detail);
                 Self { detail, ..lack }
                     .hint(format!(
-                        "approvers run `pingward approve {number} --key FILE`; then repeat this change within 7 days"
+                        "approvers run `pingward approve {number} --key FILE`; then repeat this change. The request lasts 7 days"
                     ))
                     .with("request", number)
             }

@@ -144,7 +144,13 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Change(row) => {
                 check_roundtrip(row);
                 let untyped = ChangeLogEntry { typed_subject: None, ..row.clone() };
-                assert!(row.typed_subject.is_some() && untyped.about() == row.typed_subject, "{row:?}");
+                // A release that stored only texts never wrote these subjects.
+                let is_new = |subject: &crate::ChangeSubject| {
+                    use crate::ChangeSubject::{PayoutReturn, RequestApproved, RequestOpened, RestoreConfirmed};
+                    matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
+                };
+                let subject = row.typed_subject.as_ref().unwrap();
+                assert!(is_new(subject) || untyped.about() == row.typed_subject, "{row:?}");
             }
             RowWrite::PastOwner(row) => check_roundtrip(&**row),
             RowWrite::Ban(row) => check_roundtrip(&**row),

@@ -30,7 +30,7 @@ impl Sentence {
             }
             S::Approvers => policies("approvers", format!("changed the approvers: {from} → {to}")),
             S::RequestOpened(number) => access("request", format!("asked for approvals of request {number}: {to}")),
-            S::RequestApproved(number) => access("request", format!("request {number} was approved: {to}")),
+            S::RequestApproved(number) => access("request", format!("stored an approval of request {number}: {to}")),
             S::Setting(key) => settings("setting", format!("set {key}: {from} → {to}")),
 
             S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),

@@ -10,6 +10,7 @@ use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::signed::{SignOptions, change_request_text};
+use commands::text::field;
 
 use super::approvers::ROUTE;
 
@@ -52,6 +53,10 @@ impl ApproveChange {
             let message = format!("there is no request {number}: its change was made, or it has ended");
             Failure::new(message, "`pingward policy approvers` lists the open ones").with_code(Code::UnknownRequest)
         })?;
+        if signers.is_empty() && !sign.is_sign_only() {
+            let details: String = open.change.iter().skip(1).map(|line| format!("{}\n", field(line))).collect();
+            return output.print(&api::view::to_json(&open), |_| format!("{}\n{details}", change_request_text(&open)));
+        }
         let signing = sign.context(&api).await?;
         // The approver reads and signs the same words, so a super cannot show one change and get another approved.
         let payload = |expires_ms| ChangeApprovalPayload {
@@ -60,13 +65,9 @@ impl ApproveChange {
             request: number,
             change: open.change.clone(),
         };
-        let text = sign.prepare(&signing, &[], payload)?.text();
-        if signers.is_empty() && !sign.is_sign_only() {
-            return output.print(&api::view::to_json(&open), |_| text + &change_request_text(&open));
-        }
         // A file is shown when it is written, and nothing is approved until somebody submits it.
         if !sign.is_sign_only() {
-            confirm.preview(output, &text)?;
+            confirm.preview(output, &sign.prepare(&signing, &[], payload)?.text())?;
             confirm.ask(&format!("Approve request {number}? This cannot be taken back."))?;
         }
         match sign.send(&api, &signing, &signers, output, payload).await? {

@@ -205,7 +205,10 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
     };
     let number = world.ask_approvers(&close(&world, "0.5", now_ms));
     let fields = world.signed_fields(number);
-    assert!(fields.contains("price: 0.5 for each point") && fields.contains("20 to bank 1"), "{fields}");
+    assert!(
+        fields.contains("price: 0.5 for each point") && fields.contains(r#"worth 10:","20 points to bank 1"#),
+        "{fields}"
+    );
     world.settle(&SimulatedRound::default());
     world.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &fields).unwrap();
     assert_ne!(world.ask_approvers(&close(&world, "5", now_ms)), number);

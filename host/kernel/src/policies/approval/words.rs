@@ -72,7 +72,7 @@ impl State {
     /// Binds the terms, and all else that an operator can change. The points follow from these.
     fn describe_close(&self, request: &PayoutRequest) -> Result<Option<Words>, Rejection> {
         let PayoutPlan::New(payout, rows) = self.plan_payout(request)? else { return Ok(None) };
-        let until = payout.until_ms.map_or_else(|| "its close".into(), format_utc);
+        let until = payout.until_ms.map(|ms| format!(" before {}", format_utc(ms))).unwrap_or_default();
         let price = payout.price.as_ref().map_or_else(
             || "no price".into(),
             |Price { basis, value, decimals }| {
@@ -82,14 +82,18 @@ impl State {
         );
         let digest = content_digest(&(payout.until_ms, self.payout_digest(request.until.as_ref())));
         let words = Words::new(
-            format!("Close the payout {} with the points earned before {until}", payout.name),
+            format!("Close the payout {} with all points earned{until}", payout.name),
             [
                 price,
                 format!("minimum: {}", pluralize(&payout.minimum, "point", "points")),
                 format!("digest of the addresses and compensations: {digest}"),
             ],
         );
-        let total = format!("when requested, it would have paid {}:", payout.paid.describe());
+        let points = payout.paid.points.0.unsigned_abs();
+        let cost =
+            |price: &Price| Some(format!(", worth {}", price.decimals.format(price.amount(points, points).ok()?)));
+        let cost = payout.price.as_ref().and_then(cost).unwrap_or_default();
+        let total = format!("when requested, it would have paid {}{cost}:", payout.paid.describe());
         // Everybody can read a request.
         let addresses = if self.hides_payout_addresses() {
             receivers(rows.iter().map(|row| (row.node, row.points)))
@@ -132,10 +136,17 @@ fn receivers<R: Ord + Display>(payments: impl Iterator<Item = (R, Points)>) -> a
     let mut sums: Vec<(R, Points)> = sums.into_iter().collect();
     sums.sort_by_key(|(_, points)| core::cmp::Reverse(*points));
     let others = sums.split_off(sums.len().min(APPROVAL_RECEIVERS));
-    let mut lines: Vec<String> = sums.iter().map(|(receiver, points)| format!("{points} to {receiver}")).collect();
+    let mut lines: Vec<String> = sums
+        .iter()
+        .map(|(receiver, points)| format!("{} to {receiver}", pluralize(points, "point", "points")))
+        .collect();
     if !others.is_empty() {
         let rest = others.iter().fold(Points::ZERO, |sum, (_, points)| sum.plus(*points));
-        lines.push(format!("{rest} to {}", pluralize(&others.len(), "other", "others")));
+        lines.push(format!(
+            "{} to {}",
+            pluralize(&rest, "point", "points"),
+            pluralize(&others.len(), "other", "others")
+        ));
     }
     lines.into_iter()
 }
