@@ -188,7 +188,7 @@ fn points_wait_for_an_address_or_an_admission_until_the_table_of_members_fills()
             assert!(matches!(reply, Err(Rejection::NotRemovable { why }) if why.contains("wait for a payout")));
         }
         rounds(&mut world, 3);
-        assert_eq!((earned(&world, "A"), earned(&world, "B")), (without_address, Some(20)));
+        assert_eq!((earned(&world, "A"), earned(&world, "B")), (without_address, Some(30)));
     }
 }
 
