@@ -109,7 +109,7 @@ impl Close {
         self.confirm.ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
         let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };
         api.send(Method::POST, ROUTE, &body).await.map_err(|failure| {
-            let hint = Some("nothing was closed; repeat this command, and check its new preview".into());
+            let hint = Some("repeat this command, and check its new preview".into());
             if failure.has_code(Code::Changed) { Failure { hint, ..failure } } else { repeatable(failure) }
         })
     }
