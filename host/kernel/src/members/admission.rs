@@ -346,10 +346,11 @@ impl State {
         if self.trusted_nodes().any(|(other, ..)| other == node) {
             return Err(Rejection::WrongRole);
         }
-        if self.is_retired(&node) {
+        let is_member = self.members.contains_key(&node);
+        // A retired member cannot join again, but its expulsion also withholds its points from payouts.
+        if self.is_retired(&node) && !(is_member && is_expelled && self.has_level(FeatureLevel::SIX)) {
             return Err(Rejection::Retired);
         }
-        let is_member = self.members.contains_key(&node);
         if is_member && *terms != Terms::default() {
             let what =
                 "the key: it is a member already, and terms apply only to a new one; use `pingward nodes set`".into();

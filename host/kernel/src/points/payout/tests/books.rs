@@ -1,6 +1,7 @@
 //! One test for each rule of prices, cut-offs, previews, returns and leavers.
 
 use super::*;
+use crate::members::admission::Terms;
 use crate::{Amount, Compensation, SettingChange, testing};
 
 const ETHEREUM: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -190,6 +191,17 @@ fn points_wait_for_an_address_or_an_admission_until_the_table_of_members_fills()
         rounds(&mut world, 3);
         assert_eq!((earned(&world, "A"), earned(&world, "B")), (without_address, Some(30)));
     }
+}
+
+#[test]
+fn an_admission_releases_the_points_of_an_expelled_member_that_has_retired() {
+    let mut world = network(9, &[("A", "a")]);
+    world.operate("", Operation::Expel(node("A"))).reply.unwrap();
+    world.apply(world.owner_request(node("A"), OwnerAction::Retire { reason: String::new() })).reply.unwrap();
+    assert_eq!(close(&mut world, "march").0.expelled.points, Points(20));
+    world.operate("", Operation::Admit { node: node("A"), terms: Terms::default() }).reply.unwrap();
+    assert_eq!(paid(&close(&mut world, "april").1), [("a", 20)]);
+    assert_eq!(world.apply(Command::Join(world.join("A"))).reply, Err(Rejection::Retired));
 }
 
 #[test]

@@ -116,8 +116,10 @@ impl Year {
 
     fn admit(&mut self, at: usize) -> bool {
         let node = self.accounts[at].node();
-        core::mem::take(&mut self.accounts[at].is_expelled)
-            && self.operate(Operation::Admit { node, terms: Terms::default() })
+        let is_admitted =
+            self.accounts[at].is_expelled && self.operate(Operation::Admit { node, terms: Terms::default() });
+        self.accounts[at].is_expelled &= !is_admitted;
+        is_admitted
     }
 
     fn join(&mut self, at: usize) -> bool {
