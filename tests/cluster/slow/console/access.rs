@@ -245,3 +245,25 @@ fn an_operator_invites(tab: &mut Tab, network: &Network, token: &str, folder: &P
     tab.see("td", MARKUP);
     tab.assert_no_problems(&[]);
 }
+
+#[test]
+fn an_owner_reads_in_a_private_network_with_the_key_of_its_node() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "[rest]\npublic = false\n");
+    let _process = site.start();
+    let follower = Site::of_follower(folder.path(), "follower-1", &site);
+    let _follower = follower.start();
+    let (token, key) = (admin_token(&site.folder.join("data")), public_key(&follower.folder, "node.key"));
+    until("points", || (read(&site, &token, &format!("/v1/nodes/{key}"))["earned"].as_u64() > Some(0)).then_some(()));
+    let as_owner = |words: &[&str]| follower.run_ok(&[words, &["--config", "node.toml", "--api", &site.api]].concat());
+    assert!(as_owner(&["explain", "follower-1"]).contains("follower-1"));
+    let token = as_owner(&["owner", "token"]);
+
+    let Some(mut tab) = Tab::start() else { return };
+    tab.open(&site.api, "");
+    tab.sign_in(token.trim());
+    tab.see(".identity", "own nodes");
+    tab.click("main td a", "follower-1");
+    tab.see("main", "Payout address");
+    tab.assert_no_problems(&[]);
+}
