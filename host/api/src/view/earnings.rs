@@ -136,8 +136,8 @@ pub struct Payment {
     pub points: i64,
     /// The money for these points, such as `12.5`; null if the payout has neither a rate nor a budget.
     pub amount: Option<String>,
-    /// The payout address at that time; null if it is hidden.
-    pub address: Option<String>,
+    /// The payout address at that time, or `hidden` if the client may not see it.
+    pub address: String,
     /// Whether the points were not paid, and went back to the nodes.
     pub returned: bool,
 }

@@ -50,7 +50,7 @@ impl Payout {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward payout list")]
-#[command(arg = hint_for_owners())]
+#[command(args = ["owner", "node"].map(hint_for_owners))]
 pub struct List {
     #[command(flatten)]
     source: ReadOptions,
@@ -63,7 +63,7 @@ pub struct List {
 #[command(after_help = "Examples:
   pingward payout show 2027-01
   pingward payout show 2027-01 --search home-")]
-#[command(arg = hint_for_owners())]
+#[command(args = ["owner", "node"].map(hint_for_owners))]
 pub struct Show {
     /// The payout's name
     #[arg(value_parser = payout_name)]
@@ -81,7 +81,7 @@ pub struct Show {
 }
 
 /// Answers `--owner` and `--node` with the command that has them.
-fn hint_for_owners() -> clap::Arg {
+fn hint_for_owners(name: &'static str) -> clap::Arg {
     const HINT: &str =
         "for the payouts of an owner or a node, run `pingward earnings --by month` with `--owner KEY` or NODE";
     clap::Arg::new("owner")

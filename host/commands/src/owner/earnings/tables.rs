@@ -205,7 +205,7 @@ mod tests {
             nodes: 1,
             points: 86_000,
             amount: Some("8.6".into()),
-            address: Some("DE02".into()),
+            address: "DE02".into(),
             returned,
         };
         let payouts = vec![payment("first", true), payment("again", false)];

@@ -6,12 +6,12 @@ import { badge, code } from "./basics.js";
 import { Table } from "./table.js";
 
 const COLUMNS = {
-  Payout: ({ payout, returned }) => html`<a href="#/payouts/${payout}">${payout}</a> ${returned && badge("returned")}`,
+  Payout: ({ payout }) => html`<a href="#/payouts/${payout}">${payout}</a>`,
   "Earned until": (row) => time(row.until_ms),
   Nodes: (row) => number(row.nodes),
   Points: (row) => number(row.points),
-  Amount: (row) => row.amount ?? NONE,
-  Address: (row) => code(row.address) ?? "hidden",
+  Amount: (row) => (row.returned ? badge("returned") : (row.amount ?? NONE)),
+  Address: (row) => code(row.address),
 };
 
 /** `payouts` is that field of earnings. */

@@ -58,7 +58,7 @@ pub(super) fn read(
                 nodes: rows.len() as u64,
                 points: rows.iter().map(|row| row.points.0).fold(0, i64::saturating_add),
                 amount: payout.price.as_ref().map(|price| price.decimals.format(units)),
-                address: Some(address),
+                address,
                 returned,
             }
         }));
