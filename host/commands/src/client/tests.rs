@@ -229,8 +229,9 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
     let status = to_json(&super_status(Some(5), None)).to_string();
     let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
     let old = r#"{"problems":[]}"#;
-    let answers = [status.as_str(), account, "", old, old, old];
-    for (is_claim, sequence) in [(true, 8), (false, 9)] {
+    // The command first asks whether its key should sign the reads.
+    let answers = ["{}", status.as_str(), account, "", old, old, old];
+    for (is_claim, answers, sequence) in [(true, &answers[1..], 8), (false, &answers[..], 9)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (url, to) = (format!("http://{}", listener.local_addr().unwrap()), key.id().to_string());
         let pay = async {
@@ -241,7 +242,7 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
                 <Line as clap::Parser>::parse_from(line).transfer.execute().await
             }
         };
-        let (_, answer) = tokio::join!(serve(listener, &answers), pay);
+        let (_, answer) = tokio::join!(serve(listener, answers), pay);
         let expected = format!("repeat it with `--sequence {sequence}`: it is carried out once");
         assert_eq!(answer.unwrap_err().hint, Some(expected));
     }
