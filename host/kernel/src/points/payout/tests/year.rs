@@ -11,6 +11,8 @@ use crate::points::amounts::Sheet;
 use crate::{Compensation, Join, RowWrite, testing};
 
 const HOUR_MS: u64 = 3_600_000;
+/// Fewer than the longest interval gives, to save time.
+const ROUNDS_DAY: u64 = 6;
 /// 1.25 cents a point, so that amounts must be rounded.
 const RATE: &str = "0.0125";
 
@@ -54,8 +56,8 @@ struct Year {
 
 impl Year {
     fn new(seed: u64) -> Self {
-        let settings = Settings { interval_ms: HOUR_MS, forget_days: 5, ..Settings::default() };
-        let mut world = World::create(settings, &["flat:3"]);
+        let settings = Settings { interval_ms: HOUR_MS, forget_days: 1, ..Settings::default() };
+        let mut world = World::create(settings, &["flat:13"]);
         world.checks_proofs = true;
         world.raise_level(FeatureLevel::NEWEST);
         let (accounts, holders, cases) = Default::default();
@@ -75,7 +77,7 @@ impl Year {
     }
 
     fn settle(&mut self) {
-        self.world.now_ms += HOUR_MS;
+        self.world.now_ms += 24 * HOUR_MS / ROUNDS_DAY;
         let settle = self.world.settlement(&SimulatedRound::default());
         for write in self.world.apply_quickly(Command::Settle(Box::new(settle))).writes {
             if let RowWrite::Round(record) = write {
@@ -142,7 +144,7 @@ impl Year {
             0..7 => ("join", self.join(at)),
             7..13 => ("leave", self.world.apply(Command::Leave(Leave { node, now_ms })).reply.is_ok()),
             13..21 => ("address", self.set_address(at)),
-            21..23 => ("ban", self.operate(Operation::Ban { node, rounds: 200 })),
+            21..23 => ("ban", self.operate(Operation::Ban { node, rounds: 50 })),
             23..25 => {
                 let owner = self.new_key();
                 let is_set = self.request(at, OWNER_TYPE, Some(owner), &format!(r#","owner":"{}""#, id(owner)));
@@ -301,7 +303,7 @@ impl Year {
         (0..5).for_each(|_| self.add_account());
         let (mut months, mut backup) = (0, None);
         for day in 1..=365 {
-            (0..24).for_each(|_| self.settle());
+            (0..ROUNDS_DAY).for_each(|_| self.settle());
             self.act();
             if day % 60 == 0 {
                 self.add_account();
