@@ -167,13 +167,6 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
         "document.querySelector('tbody').textContent.replaceAll(',', '') === 'f-3{address}{earned}{}'",
         2 * earned
     ));
-    tab.click("button", "Return rows…");
-    tab.fill("[name=address]", address);
-    tab.press("Enter", "\r");
-    tab.confirm("at the same address again", "the transfer failed");
-    tab.see("td .badge", "returned");
-    tab.fill("[type=search]", "f-4");
-    tab.see(".card", "No row matches");
     close(tab);
     tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
     tab.click("dialog button", "Cancel");
@@ -185,6 +178,13 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     tab.open(&site.api, "changes?topic=points");
     tab.click("td a", "payout");
     tab.see("h1", "Payout 2027.01");
+    tab.click("button", "Return rows…");
+    tab.fill("[name=address]", address);
+    tab.press("Enter", "\r");
+    tab.confirm("at the same address again", "the transfer failed");
+    tab.see("td .badge", "returned");
+    tab.fill("[type=search]", "f-4");
+    tab.see(".card", "No row matches");
     tab.assert_no_problems(&[]);
 }
 
