@@ -178,7 +178,7 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     let (site, process) = start_super(folder.path(), "");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let node = follower.start();
-    assert_paid_without_strikes(&site, "follower-1");
+    wait_until_paid_again(&site.api, "follower-1");
     site.run_ok(&["cluster", "backup", "lab.backup"]);
     let as_owner = |arguments: &[&str]| {
         follower.run_ok(&[&["owner"], arguments, &["--owner-key", "owner.key", "--api", &site.api]].concat())
