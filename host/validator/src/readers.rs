@@ -72,7 +72,8 @@ impl Checker {
         let (mut checks, mut open_until) = (Vec::new(), Instant::now());
         while waiting.recv_many(&mut checks, READERS).await > 0 {
             let mut may_read = Vec::new();
-            let is_open = Instant::now() < open_until || {
+            let is_listed_closed = self.directory.borrow().as_ref().is_some_and(|directory| directory.closed);
+            let is_open = (Instant::now() < open_until && !is_listed_closed) || {
                 let answer = self.ask(checks.iter().map(|(node, _)| node.0.to_vec()).collect()).await;
                 let is_open = !self.update_closed(answer.as_ref().map(|answer| answer.closed));
                 if is_open {

@@ -45,6 +45,11 @@ pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failu
 /// The API's hints about tokens are for HTTP clients, and name no options.
 fn token_hint(problem: &Value) -> Option<String> {
     match Code::parse(problem.get("code")?.as_str()?)? {
+        Code::NoToken if problem.get("key_token").is_some() => Some(
+            "a key reads about its own nodes: add a node's config with --config FILE, or put the output of \
+             `pingward owner token KEY` into --token-file FILE; operators put their own token there"
+                .into(),
+        ),
         Code::NoToken => Some(
             "give an operator's token with --token-file FILE or in PINGWARD_TOKEN; an admin creates one with \
              `pingward operators add NAME --role auditor`"

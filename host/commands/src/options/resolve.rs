@@ -1,13 +1,14 @@
 //! Finds a node or record by its key or digest, by the first digits, or by its name. Each is understood as people copy
 //! it, for example with `0x` before it or dots after the digits.
 
+use api::problem::Code;
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError};
 
-use crate::client::ApiClient;
+use crate::client::{ApiClient, query_text};
 use crate::failure::Failure;
 use crate::text::field;
 
@@ -70,6 +71,11 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
                 Some(next) => after = Some(next),
                 None => break,
             }
+        }
+        if matches.is_empty() {
+            // In a private network, the list of a key has only its own nodes.
+            let answer = api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await;
+            answer.err().filter(|failure| failure.has_code(Code::NoToken)).map_or(Ok(()), Err)?;
         }
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
         let has_standard_role = |node: &NodeView| matches!(Role::parse(&node.role), Some(Role::Follower | Role::Super));

@@ -80,10 +80,12 @@ pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<Op
         }
         Some(operator) => return Ok(operator),
         None if right == Right::Own => {
-            Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false").hint(
-                "a node's or owner's key reads about itself: add the node's config with --config FILE, or use the \
+            Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false")
+                .hint(
+                    "a node's or owner's key reads about itself: send `Authorization: Bearer` with the \
                  token from `pingward owner token KEY`; operators use their own token",
-            )
+                )
+                .with("key_token", true)
         }
         None if right == Right::Read => Problem::new(
             Code::NoToken,

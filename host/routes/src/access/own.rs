@@ -101,4 +101,5 @@ pub fn not_own() -> Problem {
     Problem::new(Code::NoToken, "in this private network, a key reads only about itself and its nodes")
         .hint("use the key of that node or of its owner, or an operator's token")
         .with("needs", "auditor")
+        .with("key_token", true)
 }

@@ -166,7 +166,8 @@ fn list_text(answer: &view::Operators) -> String {
 
 fn whoami_text(client: &WhoAmI) -> String {
     let Some(role) = &client.role else {
-        return "you sent no token, so you have no role; use --token-file FILE or PINGWARD_TOKEN\n".into();
+        return "you sent no token of an operator, so you have no role; use --token-file FILE or PINGWARD_TOKEN\n"
+            .into();
     };
     let name = client.name.clone().unwrap_or_else(|| format!("{NONE} (the node's admin socket or admin token)"));
     pairs(&[("name", name), ("role", field(role)), ("expires", expiry_text(client.expires_ms))])

@@ -21,7 +21,7 @@ async fn rig() -> Rig {
     let mut rig = Rig::new().await.with_followers(3).await;
     rig.raise_level().await;
     rig.settle(&[]).await;
-    rig.send::<OwnerPayload>(&[1, OWNER], json!({ "sequence": 1, "owner": id(OWNER) })).await.ok();
+    rig.send::<OwnerPayload>(&[1, OWNER], json!({ "sequence": 1, "node": id(1), "owner": id(OWNER) })).await.ok();
     for (signer, node) in [(OWNER, 1), (2, 2), (3, 3)] {
         let fields = json!({ "sequence": 2, "node": id(node), "address": format!("account-{node}") });
         rig.send::<PayoutAddressPayload>(&[signer], fields).await.ok();
