@@ -84,12 +84,7 @@ pub struct Show {
 fn hint_for_owners(name: &'static str) -> clap::Arg {
     const HINT: &str =
         "for the payouts of an owner or a node, run `pingward earnings --by month` with `--owner KEY` or NODE";
-    clap::Arg::new("owner")
-        .long("owner")
-        .alias("node")
-        .help(HINT)
-        .hide(true)
-        .value_parser(|_: &str| Err::<String, _>(HINT))
+    clap::Arg::new(name).long(name).help(HINT).hide(true).value_parser(|_: &str| Err::<String, _>(HINT))
 }
 
 fn payout_name(text: &str) -> Result<String, String> {
