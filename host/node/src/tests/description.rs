@@ -242,10 +242,10 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (
             Place::Field(_),
             "digest" | "component" | "config_digest" | "policy" | "decided_by" | "reward" | "ban" | "input" | "claim"
-            | "transfer" | "root" | "path" | "settlement",
+            | "transfer" | "root" | "path" | "settlement" | "preview_digest",
         ) => DIGEST,
         (Place::Field(_), "owner" | "new_key" | "next_key" | "former_key" | "successor" | "super") => KEY,
-        (Place::Field("KeyView" | "FormerKey" | "ApproverKey" | "ApproverView"), "key") => KEY,
+        (Place::Field("KeyView" | "FormerKey" | "ApproverKey" | "ApproverView" | "Identity"), "key") => KEY,
         (Place::Field("SetEntry"), "keys") | (Place::Field("PermitView"), "used_by") => KEY,
         (Place::Field(_), "cluster" | "ancestors") => CLUSTER,
         (Place::Field(_), _) => return None,

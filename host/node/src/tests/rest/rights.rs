@@ -186,8 +186,8 @@ fn only_these_routes_are_open_or_change_something_without_an_admin() {
     assert_eq!(with("public", true), "/ /livez /openapi.json /readyz /startupz /v1/problems /v1/whoami");
     assert_eq!(
         with("public", false),
-        "/v1/approvals /v1/claims /v1/evidence /v1/key-replacements /v1/maintenance /v1/maintenance/end \
-         /v1/objections /v1/owners /v1/payout-addresses /v1/records /v1/retirements /v1/transfers"
+        "/v1/approvals /v1/change-approvals /v1/claims /v1/evidence /v1/key-replacements /v1/maintenance \
+         /v1/maintenance/end /v1/objections /v1/owners /v1/payout-addresses /v1/records /v1/retirements /v1/transfers"
     );
     assert_eq!(
         with("operator", false),
