@@ -108,9 +108,14 @@ fn only_the_approvers_change_their_list_and_each_list_works_once() {
 impl World {
     /// Two of the keys 11, 12 and 13 must approve everything.
     fn require_all(&mut self) {
-        let keys = [11, 12, 13].map(|number| format!(r#"{{"name":"k{number}","key":"{}"}}"#, id(number))).join(",");
-        let fields =
-            format!(r#""version":1,"threshold":2,"keys":[{keys}],"require":["settings","payouts","compensations"]"#);
+        self.require_all_of(1, [11, 12, 13]);
+    }
+
+    fn require_all_of(&mut self, version: u64, keys: [u8; 3]) {
+        let keys = keys.map(|number| format!(r#"{{"name":"k{number}","key":"{}"}}"#, id(number))).join(",");
+        let fields = format!(
+            r#""version":{version},"threshold":2,"keys":[{keys}],"require":["settings","payouts","compensations"]"#
+        );
         let list = sign(APPROVERS_TYPE, &[11, 12], &payload(&self.state, &fields));
         self.operate("", Operation::SetApprovers(list)).reply.unwrap();
     }
@@ -180,7 +185,7 @@ fn an_approval_ends_with_its_signers_its_week_or_a_changed_address() {
             world.submit(crate::base::envelope::PAYOUT_ADDRESS_TYPE, &[1], address).unwrap();
         },
         |world| world.now_ms += APPROVAL_MS + 3_600_000,
-        |world| world.state.meta.approvers.as_mut().unwrap().keys.retain(|approver| approver.key != id(11)),
+        |world| world.require_all_of(2, [12, 13, 14]),
     ];
     for event in events {
         let mut world = World::with_keys(&[1]);
