@@ -22,9 +22,9 @@ pub struct RewardView {
     pub address: Option<String>,
     /// Points that are neither claimed nor paid out.
     pub earned: i64,
-    /// Total of points ever claimed, without payouts.
+    /// Total of points ever claimed or paid out.
     pub claimed: i64,
-    /// Total of points that payouts took and did not return.
+    /// The part of `claimed` that payouts took and did not return.
     #[serde(default)]
     #[schema(required = true)]
     pub paid_out: i64,
@@ -40,7 +40,7 @@ impl RewardView {
             name: non_empty(&member.profile.name),
             address: member.profile.address.clone().filter(|_| shows_addresses),
             earned: member.hot.earned.0,
-            claimed: member.claimed().0,
+            claimed: member.hot.claimed.0,
             paid_out: member.paid_out().0,
             penalties: member.hot.penalties.0,
         }
@@ -60,9 +60,9 @@ pub struct AccountView {
     pub wallet: Option<i64>,
     /// The treasury's balance, which is minus the sum of all other balances; null for every other key.
     pub balance: Option<i64>,
-    /// Total of points ever claimed, without payouts; null if the key is not a member.
+    /// Total of points ever claimed or paid out; null if the key is not a member.
     pub claimed: Option<i64>,
-    /// Total of points that payouts took and did not return; null if the key is not a member.
+    /// The part of `claimed` that payouts took and did not return; null if the key is not a member.
     pub paid_out: Option<i64>,
     /// Total of penalties ever paid; null if the key is not a member.
     pub penalties: Option<i64>,
@@ -92,7 +92,7 @@ impl AccountView {
             earned: member.map(|member| member.hot.earned.0),
             wallet: Some(wallet.map_or(0, |wallet| wallet.balance.0)),
             balance: None,
-            claimed: member.map(|member| member.claimed().0),
+            claimed: member.map(|member| member.hot.claimed.0),
             paid_out: member.map(|member| member.paid_out().0),
             penalties: member.map(|member| member.hot.penalties.0),
             next_sequence: member.map(next),

@@ -104,7 +104,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
         rows.extend([
             ("earned", field(&account.earned)),
             ("wallet", field(&account.wallet)),
-            ("claimed", field(&account.claimed)),
+            ("claimed", field(&account.claimed.map(|all| all.saturating_sub(account.paid_out.unwrap_or(0))))),
             ("paid out", field(&account.paid_out)),
             ("penalties", field(&account.penalties)),
             ("next sequence", field(&account.next_sequence)),
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn an_account_shows_its_ledger_entries() {
-        let account = json!({ "key": KEY, "name": "f", "earned": 9, "wallet": 1, "balance": null, "claimed": 1, "paid_out": 4, "penalties": 0, "next_sequence": 5 });
+        let account = json!({ "key": KEY, "name": "f", "earned": 9, "wallet": 1, "balance": null, "claimed": 5, "paid_out": 4, "penalties": 0, "next_sequence": 5 });
         let entries = json!({ "entries": [{ "index": 1, "part": 0, "round": 2, "time_ms": 1_764_064_502_123_u64, "kind": "reward",
         "from": "treasury", "to": format!("earned:{KEY}"), "points": 10, "policy": null, "reason": null }] });
         check(

@@ -37,8 +37,8 @@ fn rewards_text(answer: &view::Rewards) -> String {
     headings.extend(has_payouts.then_some("paid out").into_iter().chain(has_addresses.then_some("address")));
     let mut columns = Columns::new(&headings);
     for row in &answer.rewards {
-        let cells =
-            [field(&row.name), short(&row.node), field(&row.earned), field(&row.claimed), field(&row.penalties)];
+        let claimed = row.claimed.saturating_sub(row.paid_out);
+        let cells = [field(&row.name), short(&row.node), field(&row.earned), field(&claimed), field(&row.penalties)];
         columns.row(
             cells
                 .into_iter()
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn rewards_end_with_the_total() {
-        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 5, "penalties": 1, "paid_out": 9 }], "total_issued": 45 });
+        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 14, "penalties": 1, "paid_out": 9 }], "total_issued": 45 });
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "

@@ -139,7 +139,7 @@ async fn sums_and_payouts_stay_with_their_owner_after_a_new_owner_and_a_new_key(
     assert_eq!(read(buyer).await, json!([[[10, 10, false]], []]));
     assert_eq!(read(format!("keys={}", id(9))).await, json!([[[20, 10, false]], [[10, "2.5", "DE02", false]]]));
     let account = format!("/v1/accounts/{}", id(2));
-    assert_eq!(json!([rig.read(&account).await["claimed"], rig.read(&account).await["paid_out"]]), json!([0, 10]));
+    assert_eq!(json!([rig.read(&account).await["claimed"], rig.read(&account).await["paid_out"]]), json!([10, 10]));
 
     rig.operate("POST", "/v1/payouts/Jan/returns", &json!({ "reason": "closed account" })).await.ok();
     assert_eq!(read(seller).await, json!([[[10, null, true], [20, 20, false]], [[20, "5", "DE02", true]]]));

@@ -152,7 +152,7 @@ function Member({ node, round, hasChecks }) {
       <${Stat} label="Uptime, last day" value=${percent(node.uptime_day_percent)} note="median ${percent(median)}" />
       <${Stat} label="Balance today" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       ${node.paid_out > 0 && html`<${Stat} label="Paid out" value=${number(node.paid_out)} note="points in all payouts" />`}
-      <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account?.claimed)} claimed in all" />
+      <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account && account.claimed - account.paid_out)} claimed in all" />
     </div>
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
       <${Loaded} from=${history}>${() => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
