@@ -192,7 +192,7 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     site.run_ok(&["cluster", "set", "cluster.admission", "invited", "--reason", "a test", "--yes"]);
     site.run_ok(&["payout", "close", "march", "--yes"]);
     let rows = get(&site.api, "/v1/payouts/march/rows")["rows"].clone();
-    let earnings = || json(&site, &["earnings", "follower-1"]).to_string();
+    let earnings = || json(&site, &["earnings", "follower-1", "--api", &site.api]).to_string();
 
     // After a crash, only the log has the last changes.
     process.kill();
