@@ -1,4 +1,4 @@
-//! The global allocator that heap profiles need.
+//! The global allocator that heap profiles need. jemalloc could sample too, but needs `make` and a large C library.
 #![allow(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
 
 use std::alloc::{GlobalAlloc, Layout};

@@ -1,4 +1,5 @@
-//! Limits on concurrent requests per listener. Requests over the limit are rejected as `busy`.
+//! Limits on concurrent requests per listener. Requests over the limit are rejected as `busy`. The admin socket has
+//! its own, so a flood over TCP cannot lock out an operator.
 //!
 //! Lists and history need CPU time that pings on the same machine need too. So only a few are read concurrently, and
 //! lists leave one core free if the machine has several. Decoding history can take a second, so it has its own limit.

@@ -1,5 +1,5 @@
 //! Builds a policy in JavaScript: copies its modules, the SDK and a generated entry module into one folder. From there
-//! componentize-qjs builds a component that contains QuickJS.
+//! componentize-qjs builds a component that contains QuickJS. Python and SpiderMonkey need 12 to 18 MB per component.
 //!
 //! The tool evaluates the modules and stores a snapshot of the interpreter's memory. The snapshot contains random seeds
 //! for hash tables and `Math.random`, so two builds differ in a few hundred bytes, but not in behaviour. The component

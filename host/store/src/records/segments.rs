@@ -1,4 +1,6 @@
 //! The segment files. Each is a note, followed by [frames](super::frame). Only the last segment, the active one, grows.
+//! A commit in redb costs far more than an append, and the libraries for logs lack the index or would add C code to the
+//! follower.
 //!
 //! The index has the length and the CRC-32 of each segment at the last checkpoint, and the CRC-32 of each batch. The
 //! frames after the checkpoint are the tail. A bad frame there is either damage, or a write that a crash has torn. The
