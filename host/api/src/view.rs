@@ -15,6 +15,7 @@ mod differences;
 mod earnings;
 pub mod explanation;
 mod forecast_fit;
+mod health;
 mod history;
 mod incident;
 mod inputs;
@@ -59,6 +60,7 @@ pub use decisions::{
 pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
+pub use health::{HealthState, NetworkHealth};
 pub use history::{
     BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,
 };

@@ -58,6 +58,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/changed-values.js",
     "parts/chart.js",
     "parts/checks.js",
+    "parts/days.js",
     "parts/dialog.js",
     "parts/differences.js",
     "parts/download.js",

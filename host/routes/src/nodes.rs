@@ -1,5 +1,6 @@
 //! The details of a node, and its changes of standing.
 
+pub(crate) mod badge;
 pub(crate) mod bans;
 pub(crate) mod class;
 pub(crate) mod endpoints;

@@ -81,6 +81,10 @@ impl Rendered {
         Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default() }
     }
 
+    pub const fn svg(image: String) -> Self {
+        Self { content_type: "image/svg+xml", bytes: image.into_bytes() }
+    }
+
     pub const fn text(text: String) -> Self {
         Self { content_type: "text/plain; charset=utf-8", bytes: text.into_bytes() }
     }

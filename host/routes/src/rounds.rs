@@ -1,5 +1,6 @@
 //! Settled rounds.
 
+pub mod days;
 pub mod excerpt;
 pub mod inputs;
 pub mod series;

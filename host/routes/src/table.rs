@@ -25,6 +25,9 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Read: rounds::members),
     || routes!(Read: rounds::series::round_series),
     || routes!(Own: rounds::series::node_rounds),
+    || routes!(Read: rounds::days::network_days),
+    || routes!(Own: rounds::days::node_days),
+    || routes!(Own: nodes::badge::node_badge),
     // These two need a token unless `rest.public_inputs` is set, which their handlers check.
     || routes!(Read: rounds::inputs::inputs),
     || routes!(Read: rounds::inputs::round_component),

@@ -12,7 +12,7 @@ use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
     answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner, pasts,
-    payout, policy, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
+    payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -107,6 +107,9 @@ impl Store {
             restore::write_if_among(&transaction, entries, meta)?;
             past_owner::write_start_if_among(&transaction, entries, metas(writes))?;
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
+        }
+        if level >= FeatureLevel::SIX {
+            presence::add_rounds(&transaction, packer, writes)?;
         }
         profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {

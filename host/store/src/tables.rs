@@ -96,10 +96,14 @@ pub(crate) const SUBTOTAL_POINTS: BytesTable = TableDefinition::new("36 subtotal
 pub(crate) const RESTORES: U64Table = TableDefinition::new("37 restores");
 /// Number of the payout, block of rows → its `PayoutRow`s, deflated. They are never deleted.
 pub(crate) const PAYOUT_ROWS: U64Table = TableDefinition::new("38 payout rows");
+/// Day since 1970 → `PresenceDay`.
+pub(crate) const PRESENCE: U64Table = TableDefinition::new("39 presence");
 /// Running number → a piece of a large row of `ENTRIES`.
 pub(crate) const ENTRY_PIECES: U64Table = TableDefinition::new("70 entry pieces");
 /// Running number → a piece of a large row of `KEYFRAMES`.
 pub(crate) const KEYFRAME_PIECES: U64Table = TableDefinition::new("71 keyframe pieces");
+/// Day since 1970 × 2³² + block of members → their rounds up, down and unknown on that day.
+pub(crate) const MEMBER_PRESENCE: U64Table = TableDefinition::new("72 member presence");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -140,7 +144,7 @@ pub(crate) const SEGMENTS: U64Table = TableDefinition::new("63 segments");
 pub(crate) const SEGMENT_USE: U64Table = TableDefinition::new("64 segment use");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 23] = [
+const NUMBERED: [U64Table; 25] = [
     ABOUT,
     META,
     HOT,
@@ -164,6 +168,8 @@ const NUMBERED: [U64Table; 23] = [
     PAYOUT_ROWS,
     ENTRY_PIECES,
     KEYFRAME_PIECES,
+    PRESENCE,
+    MEMBER_PRESENCE,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 16] = [

@@ -233,6 +233,7 @@ fn console_shows_a_ban_live_and_reconnects() {
     let (site, process) = start_super(folder.path(), "");
     wait_for_round(&site.api, 1);
     tab.open(&site.api, "");
+    tab.see(".health", "The network has no nodes");
     tab.see(".notice", "No follower has joined yet");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let _follower = start_after_a_failing_health_command(&mut tab, &follower);
@@ -308,6 +309,8 @@ fn console_shows_faults_of_a_policy_and_a_missing_leader() {
 
     demo.type_line("partition super-1");
     tab.see(".notice", "This super has no working leader");
+    tab.open(&api, "");
+    tab.see(".health .plain", "The state of the network is unknown");
 }
 
 fn start_bootstrap(folder: &Path, to: &Site) -> (String, Process) {

@@ -19,6 +19,11 @@ pub struct Percent(u32);
 const PER_CENT: u32 = MILLION / 100;
 
 impl Percent {
+    /// A part of a whole, rounded down; `None` if the whole is 0.
+    pub fn of_share(part: u64, whole: u64) -> Option<Self> {
+        (u128::from(part.min(whole)) * u128::from(MILLION)).checked_div(whole.into()).map(|share| Self(share as u32))
+    }
+
     /// The share from 0 to 1.
     pub fn ratio(self) -> f64 {
         f64::from(self.0) / f64::from(MILLION)

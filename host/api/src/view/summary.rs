@@ -9,6 +9,8 @@ use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::NetworkHealth;
+
 /// Counts over all members.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct MemberSummary {
@@ -28,6 +30,10 @@ pub struct MemberSummary {
     #[serde(default)]
     #[schema(required = true)]
     pub text: String,
+    /// The verdict that follows from `counts` and the pool.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub health: NetworkHealth,
 }
 
 /// A member whose suspension or ban waits for an operator.
@@ -91,19 +97,23 @@ impl MemberCounts {
         member.hot.standing.name()
     }
 
+    /// The counts besides `total` and `up` that are not 0, with their names.
+    pub fn others(&self) -> impl Iterator<Item = (u64, &'static str)> + use<> {
+        let others = [
+            (self.down, "down"),
+            (self.unknown, "unknown"),
+            (self.banned, "banned"),
+            (self.retired, "retired"),
+            (self.expelled, "expelled"),
+            (self.outdated, "outdated"),
+            (self.left, "left"),
+        ];
+        others.into_iter().filter(|(count, _)| *count > 0)
+    }
+
     /// The counts that are not 0, as one line.
     pub fn text(&self) -> String {
-        let Self { total, up, down, unknown, banned, retired, expelled, outdated, left } = *self;
-        let others = [
-            (down, "down"),
-            (unknown, "unknown"),
-            (banned, "banned"),
-            (retired, "retired"),
-            (expelled, "expelled"),
-            (outdated, "outdated"),
-            (left, "left"),
-        ];
-        let others = others.into_iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!("{count} {word}"));
-        std::iter::once(format!("{up} of {total} up")).chain(others).collect::<Vec<_>>().join(", ")
+        let others = self.others().map(|(count, word)| format!("{count} {word}"));
+        std::iter::once(format!("{} of {} up", self.up, self.total)).chain(others).collect::<Vec<_>>().join(", ")
     }
 }

@@ -90,6 +90,7 @@
 //!   a token ends with the token that created it.
 //! - A [`payout`](crate::points::payout) has a price, a cut-off and returns, and its minimum applies per address. Points
 //!   wait for it after their member has left.
+//! - A round counts the members that have [`left`](crate::RoundRecord::left), and history sums up presence by day.
 //! - History has the [`past`](crate::members::owner::past) owners of members.
 //! - A [`restore`](crate::supers::restore) applies later decisions again, and stops payouts until it is confirmed.
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.

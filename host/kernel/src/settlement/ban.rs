@@ -17,7 +17,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::limits::LIFTED_NODES;
-use crate::members::Member;
+use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
@@ -95,15 +95,20 @@ impl State {
         }
     }
 
-    /// See [`RoundRecord::banned`](crate::RoundRecord::banned).
-    pub(crate) fn count_banned_outside_queue(&self) -> u32 {
+    /// The counts [`banned`](crate::RoundRecord::banned) and [`left`](crate::RoundRecord::left) of the next round.
+    pub(crate) fn count_outside_queue(&self) -> (u32, u32) {
+        let (mut banned, mut left) = (0, 0);
         if self.members.len() == self.queue.len() || !self.has_level(FeatureLevel::FIVE) {
-            return 0;
+            return (banned, left);
         }
-        let is_banned =
-            |member: &Member| member.hot.standing == Standing::Banned && !member.hot.queue_state.is_queued();
-        let banned = self.members.iter().filter(|(_, member)| is_banned(member));
-        banned.filter(|(node, member)| member.retirement().is_none() && self.check_key(node).is_ok()).count() as u32
+        for (node, member) in self.members.iter().filter(|(_, member)| !member.hot.queue_state.is_queued()) {
+            if member.retirement().is_none() && self.check_key(node).is_ok() {
+                let is_banned = member.hot.standing == Standing::Banned;
+                banned += u32::from(is_banned);
+                left += u32::from(!is_banned && member.hot.queue_state != QueueState::Entering);
+            }
+        }
+        (banned, left)
     }
 
     /// The last round of an operator's ban. Previews call this too.

@@ -111,6 +111,7 @@ impl State {
     /// The round's record. The results are still empty; the settlement fills them in.
     fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
         let members = self.queue.len();
+        let (banned, left) = if fx.mode == Mode::Simulated { (0, 0) } else { self.count_outside_queue() };
         let judged = !settle.report.guard_result.is_suspect() || self.has_level(FeatureLevel::FIVE);
         RoundRecord {
             round: settle.round,
@@ -137,7 +138,8 @@ impl State {
             exceptions: None,
             checks: None,
             failed_checks: None,
-            banned: (fx.mode != Mode::Simulated).then(|| self.count_banned_outside_queue()).filter(|count| *count > 0),
+            banned: (banned > 0).then_some(banned),
+            left: (left > 0 && self.has_level(FeatureLevel::SIX)).then_some(left),
         }
     }
 

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use rest::input::{QueryParams, ReadLevel};
 use rest::tag::IfNoneMatch;
 use serde::{Deserialize, Serialize};
+use supernode::SuperPart;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
@@ -190,7 +191,7 @@ pub async fn pool(
     let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
     let (class, format) = (query.class, query.format.unwrap_or_default());
     let work = move || {
-        let (has_leader, now_ms) = (part.group.leadership().borrow().leader.is_some(), part.group.now_ms());
+        let (has_leader, now_ms) = leader_and_time(&part);
         let read = |state: &Cluster| (pool.of(state), without_entries(state, has_leader, now_ms));
         let ReadResponse { applied, body: (snapshot, view), .. } = part.group.read(|state| freshness.read(state, read));
         let listing = snapshot.listing();
@@ -204,19 +205,29 @@ pub async fn pool(
     app.capacity.lists.run(app.capacity_timeout(), work).await
 }
 
+/// Whether this super has a leader, and the cluster's time in ms since 1970.
+pub(crate) fn leader_and_time(part: &SuperPart) -> (bool, u64) {
+    let has_leader = part.group.leadership().borrow().leader.is_some();
+    (has_leader, part.group.now_ms())
+}
+
+/// Why this super's data is old; `None` if it is current.
+pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Option<OldReason> {
+    let stale_ms = state.round_end_ms(state.meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
+    let is_late = state.meta.settled > RoundId(0) && now_ms > stale_ms;
+    if has_leader { is_late.then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) }
+}
+
 fn without_entries(state: &Cluster, has_leader: bool, now_ms: u64) -> PoolView {
     let meta = &state.meta;
     let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
-    let stale_ms = state.round_end_ms(meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
-    let is_late = settled_ms.is_some() && now_ms > stale_ms;
     let transport = state.active(Slot::Check).and_then(|(_, row)| row.description.transport);
     let is_on = state.check_mode() != CheckMode::Off;
-    let own_trouble =
-        if has_leader { (is_on && is_late).then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) };
+    let trouble = own_trouble(state, has_leader, now_ms).filter(|_| is_on || !has_leader);
     let shared = OldPoolView::of(state);
     let (since, since_ms) =
         shared.as_ref().map_or((meta.settled, meta.settled_ms), |old| (RoundId(old.since_round), old.since_ms));
-    let old = own_trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
+    let old = trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
     PoolView {
         state: match old {
             Some(_) => PoolState::Stale,

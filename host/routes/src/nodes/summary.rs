@@ -1,9 +1,10 @@
 //! Counts of members, for clients that would otherwise read the whole list.
 
 use api::problem::Problem;
-use api::view::{HeldMember, MemberSummary, non_empty};
+use api::view::{HeldMember, MemberSummary, NetworkHealth, OldPoolView, non_empty};
 use axum::extract::State;
 use kernel::State as Cluster;
+use kernel::checks::CheckMode;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
@@ -11,12 +12,15 @@ use rest::input::{QueryParams, ReadQuery};
 
 use crate::App;
 use crate::nodes::list::STANDINGS;
+use crate::nodes::pool::{leader_and_time, own_trouble};
 use crate::response::ReadResponse;
 
 /// Maximum number of held members in a summary.
 const MAX_LISTED: usize = 100;
 
 /// Counts the members by standing and by what they are doing, and names those whose moves wait for an operator.
+///
+/// `health` is the state of the network in one sentence.
 #[utoipa::path(get, path = "/v1/followers/summary", tag = "read", params(ReadQuery), responses((status = 200, body = MemberSummary)))]
 pub async fn member_summary(
     State(app): State<App>,
@@ -28,8 +32,14 @@ pub async fn member_summary(
         shown_standings: STANDINGS.into_iter().chain(["retired", "expelled"]).map(|name| (name.into(), 0)).collect(),
         ..MemberSummary::default()
     };
-    let finish =
-        |(summary, _): (MemberSummary, RoundId), _: &Cluster| MemberSummary { text: summary.counts.text(), ..summary };
+    let ((has_leader, now_ms), pool) = (leader_and_time(&app.part), app.caches.pool.clone());
+    let finish = move |(summary, _): (MemberSummary, RoundId), state: &Cluster| {
+        let has_check = state.check_mode() != CheckMode::Off && state.active(Slot::Check).is_some();
+        let old = own_trouble(state, has_leader, now_ms).or_else(|| OldPoolView::of(state).map(|old| old.reason));
+        let health =
+            NetworkHealth::of(&summary.counts, has_check.then(|| pool.of(state).len() as u64), old, state.meta.suspect);
+        MemberSummary { text: summary.counts.text(), health, ..summary }
+    };
     app.fold_members(freshness, (empty, RoundId(0)), add_member, finish).await
 }
 

@@ -62,6 +62,8 @@ pub struct RoundBucket {
     pub unknown: u64,
     /// Banned members outside of the queue. A member that stays away moves from `down` to here, so plot both.
     pub banned: u64,
+    /// Members that had left the queue without a ban, and were neither retired nor expelled.
+    pub left: u64,
     /// Points issued.
     pub issued: i64,
     /// Fuel that the reward policy used.
@@ -81,6 +83,7 @@ impl RoundBucket {
         self.down += u64::from(down);
         self.unknown += u64::from(unknown);
         self.banned += u64::from(record.banned.unwrap_or_default());
+        self.left += u64::from(record.left.unwrap_or_default());
         self.issued = self.issued.saturating_add(record.issued.0);
         self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
         self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));

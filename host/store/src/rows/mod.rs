@@ -38,6 +38,7 @@ pub(crate) mod past_member;
 pub(crate) mod past_owner;
 pub(crate) mod past_policy;
 pub(crate) mod pieces;
+pub(crate) mod presence;
 pub(crate) mod progress;
 pub(crate) mod replaced_key;
 pub(crate) mod restore;

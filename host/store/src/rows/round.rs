@@ -165,7 +165,7 @@ fn oldest_up_to(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use kernel::policies::decide::{Fault, FaultKind, Slot};
     use kernel::round::GuardResult;
     use kernel::{Points, SlotRecord, Term};
@@ -215,6 +215,7 @@ mod tests {
             checks: None,
             failed_checks: None,
             banned: None,
+            left: None,
         }
     }
 

@@ -92,8 +92,7 @@ fn objections_are_answered(tab: &mut Tab, site: &Site, followers: &[Site]) {
         tab.confirm("2 h (14,400 rounds)", &reason);
         run_as_owner(follower, &["object", "--reason", MARKUP]);
     }
-    tab.open(&site.api, "");
-    tab.see(".stat", "2 of 42 banned");
+    status_page_shows_two_bans(tab, &site.api);
     tab.see(".notice", "2 objections wait for an answerThe oldest is from f-3");
     tab.click("a", "Show the objections");
     tab.see("h2", "2 open objections");
@@ -191,7 +190,7 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
 fn a_retired_node_has_no_standing(tab: &mut Tab, site: &Site, follower: &Site) {
     run_as_owner(follower, &["retire", "--yes"]);
     tab.open(&site.api, "");
-    tab.see(".stat", "1 of 42 banned, 1 retired");
+    tab.see(".stat", "1 of 32 banned; not counting 1 retired");
     tab.see(".bars", "good1probation0warned0suspended0banned2retired1");
     tab.open(&site.api, "nodes/f-2");
     tab.see(".stat", "Standingretired");
@@ -256,4 +255,23 @@ fn new_screens_fit_a_phone(tab: &mut Tab, api: &str) {
     }
     tab.wait_for("document.querySelector('header nav').offsetHeight < 60");
     tab.assert_no_problems(&[]);
+}
+
+/// Two of the four followers are banned, and the others are up.
+fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
+    tab.open(api, "");
+    tab.see(".health .warn", "degraded: 2 of 4 nodes are up.");
+    tab.see(".stat", "2 of 42 banned");
+    tab.see(".u-legend", "Up2Down, banned or left2Unknown0");
+    tab.wait_for(
+        "(document.querySelector('.days input').focus(), document.querySelectorAll('.days .day').length === 90)",
+    );
+    tab.call("Input.dispatchKeyEvent", &json!({ "type": "keyDown", "key": "Home", "windowsVirtualKeyCode": 36 }));
+    tab.see(".days-text", "no data");
+    tab.open(api, "nodes/f-3");
+    tab.see(".days-text", "banned or left in");
+    tab.click("summary", "Embed a badge");
+    tab.see(".embed code", "/badge.svg)](http://");
+    tab.wait_for("document.querySelector('.embed img').naturalWidth > 100");
+    tab.open(api, "");
 }

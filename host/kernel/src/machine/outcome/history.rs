@@ -82,6 +82,9 @@ pub struct RoundRecord {
     /// none, and below feature level 5.
     #[n(21)]
     pub banned: Option<u32>,
+    /// Like `banned`, for the members that had left the queue without a ban, and from feature level 6.
+    #[n(22)]
+    pub left: Option<u32>,
 }
 
 /// A slot's part in a settled round.

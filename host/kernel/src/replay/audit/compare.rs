@@ -67,7 +67,11 @@ impl StoredRows {
 impl Auditor {
     /// Compares the rows that history has for the last command with the outcome of that command.
     pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
-        let (recorded, derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
+        let (recorded, mut derived) = (stored.without_texts(), StoredRows::of(outcome).without_texts());
+        // The earliest data of feature level 6 lacks this count. No decision depends on it.
+        if let (Some(RoundRecord { left: None, .. }), Some(round)) = (&recorded.round, &mut derived.round) {
+            round.left = None;
+        }
         rows(&recorded, &derived, &self.state).map_err(|found| self.here(found))
     }
 

@@ -92,6 +92,7 @@ async fn a_key_reads_about_itself_and_about_nobody_else() {
             assert_eq!(get(&owner, &path).await.code(), "no_token", "{path}");
         }
     }
+    assert_eq!(get(&owner, "/v1/nodes/follower-1/badge.svg").await.headers["cache-control"], "no-store");
     assert_eq!(get(&stranger, "/v1/nodes").await.ok()["nodes"], json!([]));
     for name in ["jan", "feb"] {
         assert_eq!(get(&stranger, &format!("/v1/payouts/{name}/rows")).await.code(), "no_token");

@@ -38,6 +38,7 @@ mod rights;
 mod short_ids;
 mod socket;
 mod stage;
+mod status_page;
 mod tags;
 mod time;
 mod tls;

@@ -143,7 +143,7 @@ async fn a_key_is_replaced_once_and_the_old_one_points_to_its_successor() {
         rig.operate("POST", "/v1/bans", &json!({ "node": id(1), "rounds": 1, "reason": "test" })).await,
         rig.send::<ClaimPayload>(&[1], json!({ "sequence": 9, "amount": "all" })).await,
     ];
-    for part in ["", "/moves", "/rounds", "/forecast", "/maintenance"] {
+    for part in ["", "/moves", "/rounds", "/days", "/forecast", "/maintenance"] {
         answers.push(rig.get(&format!("{old}{part}")).await);
     }
     for answer in answers {

@@ -1,9 +1,10 @@
-// What needs attention now, each with the command or button that helps.
+// What waits for an operator, each with the command or button that helps.
 
 import { html } from "../vendor/preact.js";
 import { capitalize, count, nodeName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { Loaded, Notice } from "./basics.js";
+import { useRole } from "../lib/session.js";
+import { Card, Loaded, Notice } from "./basics.js";
 import { actionButton } from "./dialog.js";
 import { acceptLoss, confirmTime } from "./node-actions.js";
 import { acceptMoves, rollBack } from "./policy-actions.js";
@@ -71,6 +72,7 @@ const noFollowerNotice = (isClosed) => html`<${Notice} tone="info" title="No fol
   hint=${isClosed ? "Invite one on the screen Invitations, or with `pingward token create follower`." : "Set one up with `pingward init --role follower --dir follower-1`."} />`;
 
 export function Attention({ status }) {
+  const isSignedIn = useRole("auditor");
   const policies = useResource("v1/policies", { gapMs: 5_000 });
   const objections = useResource("v1/objections?open=true&sort=time&limit=1", { gapMs: 10_000 });
   const alerts = status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code));
@@ -85,8 +87,9 @@ export function Attention({ status }) {
     objections.data && objectionsNotice(objections.data),
     status.members === 0 && noFollowerNotice(status.closed),
   ].filter(Boolean);
-  const allClear = html`<${Loaded} from=${policies.data ? objections : policies}>
-    ${() => html`<${Notice} tone="good" title="Nothing needs your attention" />`}
+  // An empty list is no good news about the network, so it has no colour, and visitors do not see it.
+  const none = html`<${Loaded} from=${policies.data ? objections : policies}>
+    ${() => html`<p class="muted">No alert or decision waits for an operator.</p>`}
   <//>`;
-  return html`<section class="stack" aria-label="Needs attention">${notices.length > 0 ? notices : allClear}</section>`;
+  return (notices.length > 0 || isSignedIn) && html`<${Card} title="For operators">${notices.length > 0 ? notices : none}<//>`;
 }

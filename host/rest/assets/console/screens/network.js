@@ -1,13 +1,14 @@
-// The whole network at a glance.
+// The network's status page.
 
 import { html } from "../vendor/preact.js";
-import { NONE, actor, count, duration, number, percent, time } from "../lib/format.js";
+import { NONE, actor, count, duration, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { useRole } from "../lib/session.js";
 import { Attention } from "../parts/attention.js";
-import { Card, Loaded, Page, STANDINGS, Select, Stat, badge, nodeLink, toneOf } from "../parts/basics.js";
+import { Card, Loaded, Notice, Page, STANDINGS, Select, Stat, badge, nodeLink, toneOf } from "../parts/basics.js";
 import { Chart, meanLine } from "../parts/chart.js";
+import { NetworkDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { liftBan } from "../parts/node-actions.js";
 import { History } from "../parts/table.js";
@@ -17,8 +18,8 @@ const BUCKETS = 120;
 const STEPS = [1, 3, 18, 72];
 const PRESENCE = [
   meanLine("Up", "good", "up"),
-  // A ban takes a dead node out of the queue. Without the banned nodes, that would look like a recovery.
-  { label: "Down or banned", color: "bad", value: (bucket) => (bucket.down + bucket.banned) / bucket.rounds },
+  // A ban or a goodbye takes a node out of the queue. Without those nodes, that would look like a recovery.
+  { label: "Down, banned or left", color: "bad", value: ({ down, banned, left, rounds }) => (down + banned + left) / rounds },
   meanLine("Unknown", "muted", "unknown"),
 ];
 const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
@@ -34,27 +35,41 @@ const banColumns = (status, roundMs) => ({
   State: (ban) =>
     ban.active && !ban.over ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`,
 });
-const OTHER_STATES = ["down", "unknown", "banned", "retired", "expelled", "outdated", "left"];
+const HEALTH_TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };
 
-function Stats({ status, counts }) {
+function Health({ summary }) {
+  const { state, text, caveat } = summary.data.health;
+  // Old data cannot show that all is well.
+  const notice = summary.error
+    ? html`<${Notice} tone="plain" title="The state of the network is unknown: this super does not report it." />`
+    : html`<${Notice} tone=${HEALTH_TONES[state]} title=${text} hint=${caveat} />`;
+  return html`<section class="health" aria-label="Health">${notice}</section>`;
+}
+
+function Stats({ status, counts, health }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
-  const uptime = useResource("v1/forecast", { gapMs: 60_000 }).data?.uptime.find(({ period }) => period === "day");
   const checks = status.service_checks;
-  const others = OTHER_STATES.filter((state) => counts?.[state] > 0);
+  const list = (states) => states.flatMap((state) => (counts?.[state] > 0 ? `${number(counts[state])} ${state}` : [])).join(", ");
+  const [missing, gone] = [["down", "unknown", "banned", "outdated", "left"], ["retired", "expelled"]].map(list);
+  const ofAll = (value) => (value == null ? NONE : `${number(value)} of ${number(health.nodes)}`);
   return html`<div class="stats">
-    <${Stat} label="Nodes up" value=${counts ? `${number(counts.up)} of ${number(counts.total)}` : NONE}
-      note=${others.map((state) => `${number(counts[state])} ${state}`).join(", ")} />
+    <${Stat} label="Nodes up" value=${ofAll(counts?.up)} note=${[missing, gone && `not counting ${gone}`].filter(Boolean).join("; ")} />
+    ${
+      checks &&
+      html`<${Stat} label=${html`<a href="#/pool">In the pool</a>`} value=${ofAll(health?.pool)}
+      note="checks: ${checks.mode}${checks.last?.failed ? `, ${number(checks.last.failed)} failed` : ""}" />`
+    }
     <${Stat} label="Round" value=${status.round} note=${status.settled_ms && `settled at ${time(status.settled_ms)}`} />
     <${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
       note=${round && `${number(round.issued)} in the last round`} />
-    <${Stat} label="Median uptime" value=${percent(uptime?.median_percent)} note="over the last day" />
-    ${
-      checks &&
-      html`<${Stat} label=${html`<a href="#/pool">Pool</a>`} value=${number(checks.pool)}
-      note="checks: ${checks.mode}${checks.last?.failed ? `, ${number(checks.last.failed)} failed` : ""}" />`
-    }
   </div>`;
+}
+
+/** Ends the buckets with the present counts, which have the joins and bans since the last round, as the tiles do. */
+function endingWith(buckets, counts) {
+  if (!counts || buckets.length === 0) return buckets;
+  return buckets.with(-1, { ...buckets.at(-1), ...counts, left: counts.left + counts.outdated, rounds: 1 });
 }
 
 function Standings({ counts: { total }, shown_standings: standings }) {
@@ -75,8 +90,8 @@ export default function Network({ status, query }) {
   const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
   const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
     options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
-  const chart = (lines, height) => html`<${Loaded} from=${series}>
-    ${({ buckets }) => html`<${Chart} rows=${buckets} lines=${lines} height=${height} />`}
+  const chart = (lines, height, counts) => html`<${Loaded} from=${series}>
+    ${({ buckets }) => html`<${Chart} rows=${endingWith(buckets, counts)} lines=${lines} height=${height} />`}
   <//>`;
   const sizes = [
     count(summary.data?.counts.total ?? status.members, "follower"),
@@ -88,10 +103,12 @@ export default function Network({ status, query }) {
     ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}${closed}`
     : "Not in a cluster yet";
   const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
-  return html`<${Page} title="Network" about=${about} actions=${period}>
+  return html`<${Page} title="Network" about=${about}>
+    ${summary.data ? html`<${Health} summary=${summary} />` : html`<${Loaded} from=${summary} />`}
+    <${Stats} status=${status} ...${summary.data} />
+    <${NetworkDays} />
     <${Attention} status=${status} />
-    <${Stats} status=${status} counts=${summary.data?.counts} />
-    <${Card} title="Presence" actions=${legend}>${chart(PRESENCE, 200)}<//>
+    <${Card} title="Presence" actions=${[legend, period]}>${chart(PRESENCE, 200, summary.data?.counts)}<//>
     <div class="columns">
       <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
       <${Card} title="Standing"><${Loaded} from=${summary}>${(data) => html`<${Standings} ...${data} />`}<//><//>

@@ -23,6 +23,7 @@ import {
 } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
+import { NodeDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Download } from "../parts/download.js";
 import { Advice, Explanation, explain, explainButton, useExplanation } from "../parts/explanation.js";
@@ -157,6 +158,7 @@ function Member({ node, round, hasChecks }) {
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
       <${Loaded} from=${history}>${() => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
     <//>
+    <${NodeDays} node=${node} />
     <${Explanation} from=${explanation} round=${round} />
     ${!needsAction && adviceCard}
     <${Objections} node=${node} />

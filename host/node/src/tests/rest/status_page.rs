@@ -1,0 +1,94 @@
+//! The health of the network, presence by day, and badges.
+
+use api::payload::{KeyReplacementPayload, OwnerPayload, RetirementPayload};
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use kernel::round::guard;
+use kernel::{Command, Leave, Operation};
+use serde_json::{Value, json};
+use supernode::group::Disks;
+
+use super::rig::{Rig, RigOptions, id, key};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The rounds up, down, out and unknown of a day, counted back from today.
+fn sums(answer: &Value, days_ago: usize) -> Value {
+    let day = &answer["days"][89 - days_ago];
+    json!([day["up"], day["down"], day["out"], day["unknown"]])
+}
+
+#[tokio::test]
+async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
+    let options = RigOptions { history_bytes: 4_000, ..RigOptions::default() };
+    let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(5).await;
+    rig.raise_level().await;
+    let tomorrow = rig.group.now_ms().next_multiple_of(DAY_MS) + 1_000;
+    rig.decide(Operation::Ban { node: key(2).id(), rounds: 100 }).await;
+    rig.propose(Command::Leave(Leave { node: key(3).id(), now_ms: rig.group.now_ms() })).await;
+    rig.send::<RetirementPayload>(&[4], json!({ "sequence": 1 })).await.ok();
+    rig.settle(&[]).await;
+    for down in [&[][..], &[], &[1], &[]] {
+        rig.settle_at(down, tomorrow).await;
+    }
+    rig.join(6, None).await.unwrap();
+    for _ in 0..10 {
+        rig.settle_at(&[], tomorrow + 2 * DAY_MS).await;
+    }
+    assert!(rig.read("/v1/rounds").await["since"]["round"].as_u64() > Some(6), "the rounds of tomorrow are deleted");
+
+    let network = rig.read("/v1/days").await;
+    assert_eq!(json!([sums(&network, 2), sums(&network, 0)]), json!([[7, 1, 8, 0], [29, 0, 20, 0]]));
+    assert_eq!(json!([network["days"][87]["up_percent"], network["days"][88]["up_percent"]]), json!([43.75, null]));
+    for (node, first, last) in [
+        (1, [3, 1, 0, 0], [10, 0, 0, 0]),
+        (2, [0, 0, 4, 0], [0, 0, 10, 0]),
+        (3, [0, 0, 4, 0], [0, 0, 10, 0]),
+        (4, [0; 4], [0; 4]),
+        (6, [0; 4], [9, 0, 0, 0]),
+    ] {
+        let days = rig.read(&format!("/v1/nodes/follower-{node}/days")).await;
+        assert_eq!(json!([sums(&days, 2), sums(&days, 0)]), json!([first, last]), "follower-{node}");
+    }
+    let bucket = rig.read("/v1/rounds/series?limit=1").await["buckets"][0].take();
+    assert_eq!(json!([bucket["up"], bucket["banned"], bucket["left"]]), json!([3, 1, 1]));
+    let health = rig.read("/v1/followers/summary").await["health"].take();
+    assert_eq!(health["text"], "The network is degraded: 3 of 5 nodes are up.");
+}
+
+#[tokio::test]
+async fn a_suspect_round_counts_against_the_network_but_against_no_node() {
+    let mut rig = Rig::new().await.with_followers(12).await;
+    rig.settle(&[]).await;
+    rig.raise_level().await;
+    let (down, now_ms) = ([1, 2, 3, 4, 5, 6, 7, 8, 9], rig.group.now_ms());
+    rig.settle_with(&down, now_ms, |report, state| report.guard_result = guard::evaluate(report, state)).await;
+    let health = rig.read("/v1/followers/summary").await["health"].take();
+    assert_eq!(health["text"], "The network seems to be mostly down: 3 of 12 nodes are up.");
+    assert_eq!(rig.read("/v1/days").await["up_percent"], 25.0);
+    assert_eq!(rig.read("/v1/nodes/follower-1/days").await["up_percent"], Value::Null);
+}
+
+#[tokio::test]
+async fn a_badge_follows_its_node_and_can_be_cached() {
+    let mut rig = Rig::new().await.with_followers(3).await;
+    rig.raise_level().await;
+    let path = format!("/v1/nodes/{}/badge.svg", id(1));
+    rig.settle(&[]).await;
+    let first = rig.get(&path).await;
+    assert!(first.text.contains("<title>follower-1; up; up in 100 % of rounds, 1 day</title>"), "{}", first.text);
+    assert_eq!([&first.headers["content-type"], &first.headers["cache-control"]], ["image/svg+xml", "max-age=60"]);
+    let again = Request::get(&path).header("if-none-match", &first.headers["etag"]).body(Body::empty()).unwrap();
+    assert_eq!(rig.ask(again).await.status, StatusCode::NOT_MODIFIED);
+
+    rig.send::<OwnerPayload>(&[1, 50], json!({ "sequence": 1, "node": id(1), "owner": id(50) })).await.ok();
+    rig.send::<KeyReplacementPayload>(&[50, 9], json!({ "sequence": 2, "node": id(1), "new_key": id(9) })).await.ok();
+    rig.settle(&[]).await;
+    rig.decide(Operation::Ban { node: key(9).id(), rounds: 100 }).await;
+    for _ in 0..3 {
+        rig.settle(&[]).await;
+    }
+    let banned = rig.get(&path).await.text;
+    assert!(banned.contains("follower-1; banned; up in ") && !banned.contains("100 %"), "{banned}");
+    assert_eq!(rig.get("/v1/nodes/%3Cscript%3E/badge.svg").await.code(), "bad_path");
+}

@@ -1,0 +1,98 @@
+//! A member's state and uptime as an image that its owner can embed.
+
+use api::problem::Problem;
+use api::view::{MemberCounts, current_key};
+use axum::extract::State;
+use axum::http::header;
+use axum::response::IntoResponse;
+use kernel::base::format::pluralize;
+use kernel::{Digest, NodeId, Standing, is_name};
+use rest::tag::IfNoneMatch;
+
+use crate::App;
+use crate::conditions::Tagged;
+use crate::nodes::no_member;
+use crate::nodes::pool::{leader_and_time, own_trouble};
+use crate::path::PathParam;
+use crate::response::{Freshness, ReadResponse, Rendered};
+use crate::rounds::days::DailyPresence;
+
+const GREY: &str = "#555f6e";
+/// Space on each side of a text, pixels.
+const PADDING: usize = 6;
+
+/// Returns a badge with a member's name, its state, and its share of rounds up in the last 90 days.
+///
+/// It shows this super's state, and needs no leader. A replaced key shows its successor, so embedded badges keep
+/// working. Caches may store it for a minute, unless reads need a token.
+#[utoipa::path(get, path = "/v1/nodes/{node}/badge.svg", tag = "read",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"),
+        ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
+    responses((status = 200, description = "The badge", content_type = "image/svg+xml", body = String),
+        (status = 304, description = "nothing changed since the read with this tag")))]
+pub async fn node_badge(
+    State(app): State<App>,
+    known: IfNoneMatch,
+    PathParam(node): PathParam<NodeId>,
+) -> Result<impl IntoResponse, Problem> {
+    let (has_leader, now_ms) = leader_and_time(&app.part);
+    let member = app.read(Freshness::LOCAL, move |state| {
+        let node = current_key(&node, state);
+        let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
+        let mut counts = MemberCounts::default();
+        counts.add(&node, member, state);
+        let word = match counts.others().next() {
+            _ if own_trouble(state, has_leader, now_ms).is_some() => "unknown",
+            Some((_, word)) => word,
+            None if member.hot.standing == Standing::Suspended => "suspended",
+            None => "up",
+        };
+        // A name has no character that XML interprets.
+        let name = if is_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
+        Ok::<_, Problem>((node, name, word))
+    });
+    let (node, name, word) = member.await?.body?;
+    let ReadResponse { freshness, applied, body: days } =
+        DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
+    let color = match word {
+        "up" => "#16794f",
+        "down" | "banned" | "suspended" | "expelled" => "#b3202c",
+        _ => "#7d5600",
+    };
+    let period = pluralize(&days.days_with_data, "day", "days");
+    let share = days.up_percent.map(|share| (format!("up in {share} of rounds, {period}"), GREY));
+    let image = draw([(name, "#2b3340"), (word.to_owned(), color)].into_iter().chain(share));
+    let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
+    let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
+    let headers = [(header::CACHE_CONTROL, caching), (header::CONTENT_SECURITY_POLICY, "default-src 'none'")];
+    Ok((headers, Tagged::cacheable(read, &known)))
+}
+
+/// Draws texts side by side, each on its colour. They must have no character that XML interprets.
+fn draw(fields: impl Iterator<Item = (String, &'static str)>) -> String {
+    let (mut width, mut shapes, mut texts) = (0, String::new(), Vec::new());
+    for (text, color) in fields {
+        // The viewer's font is not known, so `textLength` fits the text to this estimate.
+        let length: usize = text.chars().map(glyph_width).sum();
+        let (x, field_width) = (width + PADDING, length + 2 * PADDING);
+        shapes += &format!(
+            r##"<rect x="{width}" width="{field_width}" height="20" fill="{color}"/><text x="{x}" y="14" textLength="{length}" fill="#fff">{text}</text>"##
+        );
+        width += field_width;
+        texts.push(text);
+    }
+    let title = texts.join("; ");
+    format!(
+        r#"<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="20" role="img"><title>{title}</title><clipPath id="c"><rect width="{width}" height="20" rx="3"/></clipPath><g clip-path="url(#c)" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11">{shapes}</g></svg>"#
+    )
+}
+
+/// The approximate width in Verdana of 11 pixels.
+const fn glyph_width(glyph: char) -> usize {
+    match glyph {
+        'i' | 'l' | 'j' => 3,
+        'f' | 'r' | 't' | '-' | '.' | ',' | ' ' => 4,
+        'm' | 'w' | '%' => 10,
+        _ => 7,
+    }
+}

@@ -1,0 +1,119 @@
+//! Presence by day, for the bars of a status page: of the network, and of one member.
+
+use api::problem::Problem;
+use api::text::format_utc;
+use api::view::Percent;
+use axum::extract::State;
+use kernel::State as Cluster;
+use kernel::{NodeId, RoundId};
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use store::{PRESENCE_DAYS, PresenceDay, PresenceSums, Store};
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::nodes::no_member;
+use crate::path::PathParam;
+use crate::response::{Freshness, ReadResponse};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Presence in the last 90 days.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct DailyPresence {
+    /// All 90 days, oldest first. The last one is today by the cluster's time.
+    pub days: Vec<DayView>,
+    /// Number of days that have an `up_percent`.
+    pub days_with_data: u64,
+    /// The sum of `up`, in per cent of the sums of `up`, `down` and `out`; null without data.
+    pub up_percent: Option<Percent>,
+}
+
+/// The rounds of one day. For the network, each round counts once for each member.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct DayView {
+    /// The day in UTC, such as `2026-11-30`.
+    pub date: String,
+    /// Number of rounds that the cluster settled.
+    pub rounds: u64,
+    /// Rounds up.
+    pub up: u64,
+    /// Rounds without an answer, or with a failed enforced check.
+    pub down: u64,
+    /// Rounds outside of the queue, as after a ban or a goodbye. The time after a retirement or an expulsion is left out.
+    pub out: u64,
+    /// Rounds without a fair chance to answer. For one member, also suspect rounds in which it was down.
+    pub unknown: u64,
+    /// `up` in per cent of `up`, `down` and `out`; null if there is no data.
+    pub up_percent: Option<Percent>,
+}
+
+impl DailyPresence {
+    fn of(stored: &[PresenceDay], now_ms: u64) -> Self {
+        let today = now_ms / DAY_MS;
+        let view = |day: u64| {
+            let stored = stored.iter().find(|stored| stored.day == day).copied().unwrap_or_default();
+            let PresenceSums { up, down, unknown, out } = stored.sums;
+            let date = format_utc(day * DAY_MS).chars().take(10).collect();
+            DayView {
+                date,
+                rounds: stored.rounds,
+                up,
+                down,
+                out,
+                unknown,
+                up_percent: Percent::of_share(up, up + down + out),
+            }
+        };
+        let days: Vec<DayView> = (today.saturating_sub(PRESENCE_DAYS - 1)..=today).map(view).collect();
+        let (up, all) = days.iter().fold((0, 0), |(up, all), day| (up + day.up, all + day.up + day.down + day.out));
+        let days_with_data = days.iter().filter(|day| day.up_percent.is_some()).count() as u64;
+        Self { days, days_with_data, up_percent: Percent::of_share(up, all) }
+    }
+
+    /// Returns the step of a read of history that builds the view.
+    fn finish(app: &App) -> impl FnOnce(Vec<PresenceDay>, &Cluster) -> Self + Send + use<> {
+        let now_ms = app.part.group.now_ms();
+        move |stored: Vec<PresenceDay>, state: &Cluster| Self::of(&stored, now_ms.max(state.meta.stamp_ms))
+    }
+
+    pub(crate) async fn of_member(
+        app: &App,
+        freshness: Freshness,
+        node: NodeId,
+    ) -> Result<ReadResponse<Self>, Problem> {
+        let member = app.read(freshness, move |state| {
+            let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
+            let has_ended = member.retirement().is_some() || state.check_key(&node).is_err();
+            let last: RoundId = if has_ended { member.hot.left_at } else { state.meta.settled };
+            // A member enters the queue at the end of the round in which it joins.
+            Ok::<_, Problem>((member.profile.number, member.profile.joined.plus(2)..=last))
+        });
+        let (number, expected) = member.await?.body?;
+        let read_store = move |store: &Store| store.member_presence_days(number, &expected);
+        app.history(freshness, read_store, Self::finish(app)).await
+    }
+}
+
+/// Returns the presence of all members on each of the last 90 days, with bans counted.
+#[utoipa::path(get, path = "/v1/days", tag = "read", params(ReadQuery), responses((status = 200, body = DailyPresence)))]
+pub async fn network_days(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<DailyPresence>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    app.history(freshness, Store::presence_days, DailyPresence::finish(&app)).await
+}
+
+/// Returns a member's presence on each of the last 90 days, with bans counted.
+#[utoipa::path(get, path = "/v1/nodes/{node}/days", tag = "read",
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
+    responses((status = 200, body = DailyPresence)))]
+pub async fn node_days(
+    State(app): State<App>,
+    PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<DailyPresence>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    DailyPresence::of_member(&app, freshness, node).await
+}
