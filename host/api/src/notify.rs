@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use crate::text::format_utc;
+use crate::view::Cause;
 pub use config::Kind;
 use kernel::base::plain;
 use kernel::{Digest, NodeId, Standing};
@@ -88,11 +89,23 @@ impl Subject<'_> {
         Notification { node, name, ..Notification::new(kind, self.time_ms, &text) }
     }
 
+    /// Begins with what failed and ends with its cure, if the cause is known.
+    fn caused(self, kind: Kind, predicate: &str, cause: Option<&Cause>) -> Notification {
+        let Some(Cause { text, cure, .. }) = cause else { return self.notification(kind, predicate, None) };
+        self.notification(kind, &format!("{text}. It {predicate}. {cure}"), None)
+    }
+
     /// Reports the node's new standing.
-    pub fn standing(self, standing: Standing, reason: Option<&str>, until_ms: Option<u64>) -> Notification {
+    pub fn standing(
+        self,
+        standing: Standing,
+        reason: Option<&str>,
+        until_ms: Option<u64>,
+        cause: Option<&Cause>,
+    ) -> Notification {
         let report = |kind, consequence: &str| {
             let why = after_standing(standing.name(), reason);
-            self.notification(kind, &format!("is {standing}{why}{consequence}"), None)
+            self.caused(kind, &format!("is {standing}{why}{consequence}"), cause)
         };
         match standing {
             Standing::Good => self.notification(Kind::Recovered, "is in good standing again", None),
@@ -107,8 +120,8 @@ impl Subject<'_> {
     }
 
     /// Reports a warning that the owner should act on.
-    pub fn warning(self, warning: &str) -> Notification {
-        self.notification(Kind::Warning, "needs attention", Some(warning))
+    pub fn warning(self, warning: &str, cause: Option<&Cause>) -> Notification {
+        self.caused(Kind::Warning, &format!("needs attention: {warning}"), cause)
     }
 
     /// Reports an operator's answer to the owner's objection.
@@ -138,7 +151,10 @@ mod tests {
             (Standing::Suspended, "suspended after 3 misses", "is suspended after 3 misses (not paid meanwhile)"),
             (Standing::Banned, "banned for 5 rounds", "is banned for 5 rounds (until about 1970-01-01 00:00:01Z)"),
         ] {
-            assert_eq!(ATTIC.standing(standing, Some(reason), Some(1_000)).text, format!("attic (00000000) {text}"));
+            assert_eq!(
+                ATTIC.standing(standing, Some(reason), Some(1_000), None).text,
+                format!("attic (00000000) {text}")
+            );
         }
     }
 
@@ -146,8 +162,8 @@ mod tests {
     fn a_link_leads_to_the_node_or_else_to_the_first_page() {
         let url = Some("https://a.example/ward");
         let page = format!("https://a.example/ward/#/nodes/{}", "0".repeat(64));
-        assert_eq!(ATTIC.warning("late").linked_to(url).link, Some(page));
-        assert_eq!(ATTIC.warning("late").linked_to(None).link, None);
+        assert_eq!(ATTIC.warning("late", None).linked_to(url).link, Some(page));
+        assert_eq!(ATTIC.warning("late", None).linked_to(None).link, None);
         let alert = Notification::new(Kind::Alert, 0, "no leader");
         assert_eq!(alert.linked_to(url).link.as_deref(), Some("https://a.example/ward/"));
     }

@@ -7,6 +7,7 @@
 mod alert_codes;
 mod approvals;
 mod builtin_docs;
+mod cause;
 mod changes;
 mod checks;
 mod cluster;
@@ -47,6 +48,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use alert_codes::{AlertCode, AlertScope};
 pub use approvals::{ApprovalsView, ApproverView, ApproversView, ChangeRequestView, PolicyApproved};
+pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,

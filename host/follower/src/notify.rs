@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::notify::condition::Condition;
 use api::notify::{Kind, Notification, Sink, Subject};
+use api::view::{Cause, CauseKind};
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
@@ -73,14 +74,19 @@ impl ServiceAlerts {
     }
 }
 
-/// A policy says only that the node was down. This adds what the node knows about the cause.
-fn with_cause(reason: &str, view: &FollowerView) -> String {
-    let failed_checks = || view.checks().filter(|own| own.is_enforced).and_then(checks::failure);
-    match view.health.as_ref().and_then(Health::problem).or_else(failed_checks) {
-        Some(cause) if reason.is_empty() => cause,
-        Some(cause) => format!("{reason}; {cause}"),
+/// No super knows that the health command fails, so this adds it to a policy's reason.
+fn with_health(reason: &str, view: &FollowerView) -> String {
+    match view.health.as_ref().and_then(Health::problem) {
+        Some(problem) if reason.is_empty() => problem,
+        Some(problem) => format!("{reason}; {problem}"),
         None => reason.into(),
     }
+}
+
+/// The enforced checks that the service failed last.
+fn failed_check(view: &FollowerView) -> Option<Cause> {
+    let failed = view.checks().filter(|own| own.is_enforced && checks::outcome(own) == CheckOutcome::Failed)?;
+    Some(Cause::new(CauseKind::FailedCheck, Some(&checks::reasons(failed))))
 }
 
 /// Reports changes of the follower's condition until the follower ends. The reported condition is stored in `file`, so
@@ -98,9 +104,10 @@ pub async fn run(
     loop {
         let (view, now) = (views.borrow_and_update().clone(), Instant::now());
         let mut next = reported.condition.clone();
+        next.cause = failed_check(&view);
         // After a ban, the view still has the status from before it, so only a new status counts.
         if let Some(report) = view.status.as_ref().filter(|_| view.status != last_status) {
-            (next.standing, next.reason) = (report.status.standing, Some(with_cause(&report.status.reason, &view)));
+            (next.standing, next.reason) = (report.status.standing, Some(with_health(&report.status.reason, &view)));
             (next.until_ms, next.warning) =
                 (report.until_ms, report.warning.as_ref().map(|warning| warning.text.clone()));
             next.warning_causes =
@@ -111,7 +118,7 @@ pub async fn run(
         if let Some(RejectionInfo { refusal: HelloRejection::Banned { until_ms, reason, .. }, retry_ms, .. }) =
             &view.refused
         {
-            let reason = Some(with_cause(reason, &view));
+            let reason = Some(with_health(reason, &view));
             (next.standing, next.reason, next.until_ms) = (Standing::Banned, reason, Some(*until_ms));
             // A banned follower waits for its next attempt. It has lost contact only if that attempt fails.
             has_contact |= view.failed.is_none();
@@ -171,7 +178,7 @@ mod tests {
             round: RoundId(1),
             presence: Presence::from(outcome),
             standing,
-            reason: "missed 2".into(),
+            reason: "2 strikes".into(),
             earned: Points::ZERO,
             wallet: Points::ZERO,
             until: None,
@@ -190,7 +197,7 @@ mod tests {
         std::fs::write(&file, old).unwrap();
         let health = |health| FollowerView { health: Some(health), ..FollowerView::default() };
         let failing = || health(Health::Failing(HealthFailure::TimedOut { limit_ms: 100 }));
-        let cause = "answered 404 (super-1)";
+        let (cause, cure) = ("answered 404 (super-1)", CauseKind::FailedCheck.cure());
         for (view, expected) in [
             (failing(), Some("answers no pings: the health command did not end within 100 ms".into())),
             (health(Health::Pending), None),
@@ -203,7 +210,7 @@ mod tests {
             (checked(Standing::Warned, CheckOutcome::Unknown), None),
             (
                 checked(Standing::Suspended, CheckOutcome::Failed),
-                Some(format!("is suspended: missed 2; the service fails its checks: {cause} (not paid meanwhile)")),
+                Some(format!("failed its check: {cause}. It is suspended: 2 strikes (not paid meanwhile). {cure}")),
             ),
             (checked(Standing::Suspended, CheckOutcome::Passed), Some("passes the checks of its service again".into())),
         ] {

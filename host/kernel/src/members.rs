@@ -26,6 +26,7 @@ pub mod join;
 pub mod owner;
 mod profile;
 pub mod queue;
+pub mod reason;
 pub mod reception;
 pub mod reliability;
 pub mod remove;

@@ -54,6 +54,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/access-actions.js",
     "parts/approvals.js",
     "parts/attention.js",
+    "parts/bans.js",
     "parts/basics.js",
     "parts/changed-values.js",
     "parts/chart.js",

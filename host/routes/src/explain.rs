@@ -19,8 +19,8 @@ use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView, RoundSummary, name_of,
-    non_empty, nonzero_round,
+    Cause, CauseKind, FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
+    RoundSummary, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -32,11 +32,11 @@ use kernel::replay::outlook::Outlook;
 use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
-use kernel::{Digest, Move, NodeId, RoundId, Standing, State};
+use kernel::{Digest, NodeId, RoundId, Standing, State};
 use rest::access::Caller;
 use store::{Store, StoreError};
+pub use stored::StoredChecks;
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
-pub use stored::{StoredChecks, has_failed_check};
 use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
 use supernode::refused_members::RefusedMembers;
@@ -99,6 +99,9 @@ struct Background {
     /// Whether the thresholds are later than the ban policy wants.
     is_delayed_by_guardrail: bool,
     is_outdated: bool,
+    enforces_checks: bool,
+    /// Whether the member is banned, and should have connected or answered nevertheless.
+    is_missing_despite_ban: bool,
     has_points: bool,
     /// Whether the cluster has made payouts, and the member has no address for them.
     lacks_payout_address: bool,
@@ -135,6 +138,10 @@ pub fn explain(
     } else {
         read_latest(cluster, store, &member, settled, shows_addresses)?
     };
+    // A member that has left the queue is not checked any more.
+    let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
+    let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
+    let failure = failure.map(String::from);
     let background = cluster.read_state(|state| Background {
         exceptions: stored.exceptions.clone(),
         standing: member.hot.standing,
@@ -148,13 +155,15 @@ pub fn explain(
         cluster_warning: state.cluster_warning(&node).map(|warning| warning.text),
         is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
+        is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
+        enforces_checks: state.check_mode() == CheckMode::Enforce,
         has_points: member.hot.earned.0 > 0,
         lacks_payout_address: !state.payouts.is_empty() && member.payout_address().is_none(),
     });
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
-        let views = |moves: &[Move]| moves.iter().map(|moved| MoveView::of(moved, state)).collect();
+        let has_failed_check = background.facts & fact::FAILED_CHECK != 0;
         let in_pool =
             (state.check_mode() != CheckMode::Off).then(|| state.pool().iter().any(|entry| *entry.node == node));
         let endpoint = member.profile.endpoint().filter(|_| in_pool.is_some_and(|in_pool| in_pool || shows_addresses));
@@ -177,12 +186,12 @@ pub fn explain(
             exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
             reward_policy,
             points: stored.reward.map(|(points, _)| points),
-            moves: views(&stored.moves),
+            moves: stored.moves.iter().map(|moved| MoveView::of(moved, state).worded_for(has_failed_check)).collect(),
             others: stored.others.map(|(hits, moves)| OthersHit {
                 warned: hits.warned,
                 suspended: hits.suspended,
                 banned: hits.banned,
-                moves: views(&moves),
+                moves: moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
             }),
             now: Situation {
                 warning: warnings.of(state, &node).map(|warning| warning.text),
@@ -197,12 +206,15 @@ pub fn explain(
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
             ban_rounds: stored.ban_rounds,
             last_incident: stored.incident.map(Into::into),
+            cause: None,
             advice: Vec::new(),
             sections: Vec::new(),
             text: Vec::new(),
         }
     });
     explanation.advice = advice::all(&explanation, &background);
+    let fault = explanation.advice.first().and_then(|advice| CauseKind::parse(&advice.cause));
+    explanation.cause = fault.map(|fault| Cause::new(fault, failure.as_deref()));
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
@@ -323,7 +335,7 @@ fn situation_of(
         round: settled.0,
         standing: hot.standing.name().into(),
         strikes: hot.strikes,
-        reason: non_empty(&member.profile.reason),
+        reason: non_empty(&member.shown_reason()),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),

@@ -25,13 +25,17 @@ use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use serde::Serialize;
 use store::MoveKey;
+use supernode::incident::{read_ban_cause, read_cause};
 use utoipa::ToSchema;
 
 use crate::App;
 use crate::conditions::Tagged;
 use crate::nodes::observations::Observations;
 use crate::path::PathParam;
-use crate::response::ReadResponse;
+use crate::response::{Freshness, ReadResponse};
+
+/// Number of the newest changes on a page that get their cause. Each needs the record of its round.
+const MOVES_WITH_CAUSE: usize = 20;
 
 /// Returns the details of a node.
 ///
@@ -50,16 +54,25 @@ pub async fn node(
         let observation = observations.with_service(&node, state);
         let other = || observations.others(state).remove(&node);
         match state.members.get(&node) {
-            Some(member) => Ok((
-                state.class_tag(&node),
-                NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state),
-            )),
+            Some(member) => {
+                let detail = NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state);
+                let ban_round = (detail.ban.is_some() && detail.cause.is_some()).then_some(member.hot.excluded_at);
+                Ok((ban_round, (state.class_tag(&node), detail)))
+            }
             None => other()
-                .map(|other| (None, NodeDetail::of_other(&node, other, &observation, state)))
+                .map(|other| (None, (None, NodeDetail::of_other(&node, other, &observation, state))))
                 .ok_or_else(|| unknown_node(&node, state)),
         }
     });
-    Ok(Tagged::uncached(detail.await?.transpose()?))
+    let (ban_round, mut read) = detail.await?.transpose()?.split();
+    // A banned member is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
+    if let Some(round) = ban_round {
+        let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
+        if let Ok(ReadResponse { body: Some(cause), .. }) = stored.await {
+            read.body.1.cause = Some(cause);
+        }
+    }
+    Ok(Tagged::uncached(read))
 }
 
 /// The error for a key that the cluster does not know.
@@ -110,13 +123,28 @@ pub async fn moves(
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Moves>, Problem> {
     let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<MoveKey>()?);
+    let group = app.part.group.clone();
     app.history(
         app.await_freshness(query.level()).await?,
-        move |store| Ok((store.moves(Some(node), seek, limit)?, store.moves_since()?)),
-        move |(page, since), state| match successor(&node, state) {
+        move |store| {
+            let page = store.moves(Some(node), seek, limit)?;
+            let mut causes = vec![None; page.items.len()];
+            if let Some(number) = group.read(|state| state.members.get(&node).map(|member| member.profile.number)) {
+                for (cause, moved) in causes.iter_mut().zip(&page.items).rev().take(MOVES_WITH_CAUSE) {
+                    *cause = read_cause(store, (node, number), moved)?;
+                }
+            }
+            Ok((page, causes, store.moves_since()?))
+        },
+        move |(page, causes, since), state| match successor(&node, state) {
             Some(key) => Err(Problem::from(AdmissionError::Replaced(key))),
             None => Ok(Moves {
-                moves: page.items.iter().map(|moved| MoveView::of(moved, state)).collect(),
+                moves: page
+                    .items
+                    .iter()
+                    .zip(causes)
+                    .map(|(moved, cause)| MoveView::of(moved, state).caused_by(cause))
+                    .collect(),
                 links: history_links(&page, seek.as_ref(), since, state),
             }),
         },

@@ -1,22 +1,55 @@
-//! Finds a member's last incident among its changes of standing.
+//! Finds a member's last incident among its changes of standing, and the cause of such a change.
 
 use std::cmp::Reverse;
 
-use kernel::{Move, MoveCause, NodeId, Standing};
+use api::view::{Cause, CauseKind};
+use kernel::members::reason::for_failed_checks;
+use kernel::{MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Standing};
 use store::{Store, StoreError};
 use wire::message::Incident;
 
 /// Changes of standing per read.
 pub const PAGE: usize = 1_000;
 
+/// A member's current key and its number.
+pub type MemberKeys = (NodeId, MemberNumber);
+
+/// Whether a member answered in a round, and was down by its check.
+pub fn has_failed_check(record: &RoundRecord, number: MemberNumber) -> bool {
+    record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&number).is_ok())
+}
+
+/// What failed when a policy banned a member in a round. `node` is its current key. Blocks the thread.
+pub fn read_ban_cause(store: &Store, node: &NodeId, round: RoundId) -> Result<Option<Cause>, StoreError> {
+    Ok(store.ban_in(node, round)?.and_then(|ban| Cause::of_ban(ban.grounds.as_ref()?)))
+}
+
+/// What failed when a policy changed a member's standing. Without the settlement, which takes long to read, only the
+/// causes of bans and the fact of a failed check are known. Blocks the thread.
+pub fn read_cause(store: &Store, (node, number): MemberKeys, moved: &Move) -> Result<Option<Cause>, StoreError> {
+    if !matches!(moved.by, MoveCause::Policy(_)) || !moved.to.is_worse_than(Standing::Good) {
+        return Ok(None);
+    }
+    if moved.to == Standing::Banned {
+        return read_ban_cause(store, &node, moved.round);
+    }
+    let failed = store.round(moved.round)?.filter(|record| has_failed_check(record, number));
+    Ok(failed.map(|_| Cause::new(CauseKind::FailedCheck, None)))
+}
+
 /// Reads the current or latest incident of a member that has this standing. Blocks the thread.
-pub fn read_last(store: &Store, node: NodeId, standing: Standing) -> Result<Option<Incident>, StoreError> {
-    let (moves, bans) = (store.moves(Some(node), None, PAGE)?.items, store.bans_of(&node)?);
-    Ok(find_last(&moves, bans.last().map(|ban| &ban.moved), standing))
+pub fn read_last(store: &Store, member: MemberKeys, standing: Standing) -> Result<Option<Incident>, StoreError> {
+    let (moves, bans) = (store.moves(Some(member.0), None, PAGE)?.items, store.bans_of(&member.0)?);
+    find_last(store, member, (&moves, bans.last().map(|ban| &ban.moved)), standing)
 }
 
 /// History keeps bans longer than other changes, so `last_ban` may be all that is left of an incident that lasts.
-pub fn find_last(moves: &[Move], last_ban: Option<&Move>, standing: Standing) -> Option<Incident> {
+pub fn find_last(
+    store: &Store,
+    member: MemberKeys,
+    (moves, last_ban): (&[Move], Option<&Move>),
+    standing: Standing,
+) -> Result<Option<Incident>, StoreError> {
     let lasting_ban = last_ban.filter(|_| matches!(standing, Standing::Banned | Standing::Probation));
     let mut moves: Vec<&Move> = moves.iter().chain(lasting_ban).collect();
     moves.retain(|moved| moved.from != Standing::Good || moved.to != Standing::Good);
@@ -25,14 +58,16 @@ pub fn find_last(moves: &[Move], last_ban: Option<&Move>, standing: Standing) ->
         moves.truncate(start + 1);
     }
     let bad = moves.iter().filter(|moved| moved.to.is_worse_than(Standing::Good));
-    let worst = bad.reduce(|later, earlier| if earlier.to.is_worse_than(later.to) { earlier } else { later })?;
-    Some(Incident {
+    let worst = bad.reduce(|later, earlier| if earlier.to.is_worse_than(later.to) { earlier } else { later });
+    let Some((worst, first)) = worst.zip(moves.last()) else { return Ok(None) };
+    let has_failed_check = read_cause(store, member, worst)?.is_some_and(|cause| cause.is_failed_check());
+    Ok(Some(Incident {
         standing: worst.to,
-        reason: worst.reason.clone(),
+        reason: if has_failed_check { for_failed_checks(&worst.reason) } else { worst.reason.clone() },
         round: worst.round,
         time_ms: worst.now_ms,
         by_operator: matches!(worst.by, MoveCause::Operator(_)),
-        began_ms: moves.last()?.now_ms,
+        began_ms: first.now_ms,
         ended_ms: moves.first().filter(|latest| latest.to == Standing::Good).map(|latest| latest.now_ms),
-    })
+    }))
 }

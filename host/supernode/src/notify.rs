@@ -15,7 +15,7 @@ use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
 use api::notify::{Kind, Notification, Sink, Subject};
 use api::text::format_utc;
-use api::view::{Alert, AlertCode, MoveView, OwnerEvent};
+use api::view::{Alert, AlertCode, Cause, MemberChecks, MoveView, OwnerEvent};
 use kernel::{NodeId, Standing};
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
@@ -46,14 +46,27 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
     let (file, open) = JsonFile::open(file);
     let url = part.public_url.clone();
     let sink: Sink = Arc::new(move |notification| sink(notification.linked_to(url.as_deref())));
-    let reporter = Reporter::new(context.name.clone(), open, sink);
+    let (group, checker) = (part.group.clone(), part.checks.clone());
+    // Each settlement can move thousands of members, so this reads no history.
+    let cause_of = Box::new(move |node: &NodeId| {
+        let checked = checker.latest();
+        group.read(|state| {
+            let checks = checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
+            Cause::of_member(state.members.get(node)?, checks.as_ref())
+        })
+    });
+    let reporter = Reporter { cause_of, ..Reporter::new(context.name.clone(), open, sink) };
     tasks.spawn_connection("notifications", reporter.run(events, file, leader, move || alerts.firing()));
 }
+
+/// Returns what a member is failing at.
+type CauseOf = dyn Fn(&NodeId) -> Option<Cause> + Send + Sync;
 
 /// Turns the events and alerts of one super into notifications.
 struct Reporter {
     name: String,
     sink: Sink,
+    cause_of: Box<CauseOf>,
     alerts: OpenAlerts,
     /// Whether events were lost since the last reading of the alerts.
     has_lost_events: bool,
@@ -62,7 +75,7 @@ struct Reporter {
 impl Reporter {
     /// Creates the reporter of the super with this display name. `open` are the alerts of its previous run.
     fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
-        Self { name, sink, alerts: OpenAlerts::new(open), has_lost_events: false }
+        Self { name, sink, cause_of: Box::new(|_| None), alerts: OpenAlerts::new(open), has_lost_events: false }
     }
 
     /// Reports until the events end.
@@ -104,7 +117,9 @@ impl Reporter {
     fn report_event(&mut self, event: &Event, leader: Leader) {
         if event.kind == EventKind::Round {
             self.alerts.note_round();
-        } else if let Some(notification) = about_member(event).filter(|_| leader == Leader::This) {
+        } else if leader == Leader::This
+            && let Some(notification) = about_member(event, &*self.cause_of)
+        {
             (self.sink)(notification);
         }
     }
@@ -118,14 +133,16 @@ fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subjec
     Some(Subject { node: NodeId::parse(node).ok()?, name, time_ms })
 }
 
-fn about_member(event: &Event) -> Option<Notification> {
+fn about_member(event: &Event, cause_of: &CauseOf) -> Option<Notification> {
     if event.kind == EventKind::Standing {
         let moved: MoveView = data(event)?;
         let subject = subject(&moved.node, moved.name.as_deref(), event.time_ms)?;
-        Some(subject.standing(Standing::parse(&moved.to)?, moved.reason.as_deref(), moved.until_ms))
+        let cause = moved.policy.and_then(|_| cause_of(&subject.node));
+        Some(subject.standing(Standing::parse(&moved.to)?, moved.reason.as_deref(), moved.until_ms, cause.as_ref()))
     } else if event.kind == EventKind::Warning {
         let WarningEvent { node, name, warning, .. } = data(event)?;
-        Some(subject(&node, name.as_deref(), event.time_ms)?.warning(&warning))
+        let subject = subject(&node, name.as_deref(), event.time_ms)?;
+        Some(subject.warning(&warning, cause_of(&subject.node).as_ref()))
     } else if event.kind == EventKind::Owner {
         about_owner(&data(event)?)
     } else {

@@ -50,14 +50,15 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_reco
     follower.kill();
     wait_for_standing(&site.api, "home", "warned");
     let (delivery, warned) = wait_for_notification(&site.folder, "warned");
-    assert!(warned["text"].as_str().unwrap().ends_with(") is warned after 2 misses in a row"), "{warned}");
+    let sentences = ") did not answer in time. It is warned after 2 misses in a row. Check the node's process";
+    assert_contains(warned["text"].as_str().unwrap(), &[sentences]);
     assert_eq!(warned["link"], page.as_str());
     assert_contains(delivery["text"].as_str().unwrap(), &[&page]);
 
     let explain = || home.run_ok(&["explain", "--config", "node.toml"]);
-    let text = until("the advice", || Some(explain()).filter(|text| text.contains("was not connected. Start it.")));
+    let text = until("the advice", || Some(explain()).filter(|text| text.contains("home was not connected.")));
     let doctor = "pingward doctor --config node.toml";
-    assert_contains(&text, &["home is warned after 2 misses in a row.", "What you can do", doctor]);
+    assert_contains(&text, &["home is warned after 2 misses in a row.", "Start the node.", doctor]);
     assert!(!text.contains("still paid") && !text.contains("To object"), "{text}");
     let report = run(&home.folder, &["doctor", "--config", "node.toml"]).stdout;
     assert_contains(&String::from_utf8_lossy(&report), &["it is not running", &format!("answer at {}", site.api)]);

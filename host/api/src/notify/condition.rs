@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Kind, Notification, Subject};
 use crate::kinds::Place;
-use crate::view::NodeDetail;
+use crate::view::{Cause, NodeDetail};
 
 /// The condition of a node. The default is that of a healthy node. Senders store it, to continue after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,9 @@ pub struct Condition {
     /// Why it has this standing.
     #[serde(skip)]
     pub reason: Option<String>,
+    /// What failed, while the node is down.
+    #[serde(skip)]
+    pub cause: Option<Cause>,
     /// The estimated end of a suspension or ban, ms since 1970.
     #[serde(skip)]
     pub until_ms: Option<u64>,
@@ -103,6 +106,7 @@ impl Condition {
         Some(Self {
             standing,
             reason: detail.reason.clone(),
+            cause: detail.cause.clone(),
             until_ms: detail.earliest_return,
             warning: detail.warning.clone().or_else(|| check?.warning()),
             warning_causes: detail.warning_causes.iter().cloned().chain(check_cause).collect(),
@@ -143,10 +147,12 @@ impl Condition {
             (None, None) | (Some(_), Some(_)) => {}
         }
         if self.standing != before.standing {
-            all.push(subject.standing(self.standing, self.reason.as_deref(), self.until_ms));
+            all.push(subject.standing(self.standing, self.reason.as_deref(), self.until_ms, self.cause.as_ref()));
         }
         if let Some(warning) = self.warning.as_ref().filter(|_| self.has_new_warning(before)) {
-            all.push(subject.warning(warning));
+            let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
+            let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
+            all.push(subject.warning(warning, self.cause.as_ref().filter(|_| is_early)));
         }
         all
     }

@@ -144,6 +144,11 @@ impl MemberChecks {
     pub fn deciding(&self) -> Option<&CheckView> {
         self.supers.iter().find(|check| check.outcome == self.outcome)
     }
+
+    /// The reason of a failed check; `None` unless the member failed all checks.
+    pub fn failure(&self) -> Option<&str> {
+        self.deciding().filter(|check| check.outcome == CheckOutcome::Failed.name())?.text.as_deref()
+    }
 }
 
 /// The checks of all members in a round.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{
-    FaultView, FormerKey, IncidentView, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
+    Cause, FaultView, FormerKey, IncidentView, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
     RoundSummary,
 };
 
@@ -61,6 +61,8 @@ pub struct Explanation {
     pub ban_rounds: Vec<u64>,
     /// Its current or latest incident, whichever round is explained; null if history has none.
     pub last_incident: Option<IncidentView>,
+    /// What failed last, whichever round is explained; null unless the first advice is its cure.
+    pub cause: Option<Cause>,
     /// What the owner can do now, the most urgent first.
     #[serde(default)]
     #[schema(required = true)]
@@ -246,6 +248,10 @@ pub struct Paragraph {
     pub title: String,
     /// Plain text. It may contain texts of policies and operators.
     pub sentences: Vec<String>,
+    /// Whether it is evidence, which a reader needs only on request.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub evidence: bool,
 }
 
 /// One thing that the owner of a node can do.
@@ -284,6 +290,10 @@ pub struct Section {
     pub time_ms: Option<u64>,
     /// The sentences. The texts of a sentence's parts, joined without spaces, are the sentence in plain text.
     pub sentences: Vec<Vec<Span>>,
+    /// Whether it is evidence, which a reader needs only on request.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub evidence: bool,
 }
 
 /// A part of a sentence.

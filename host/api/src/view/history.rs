@@ -2,13 +2,16 @@
 
 use std::borrow::Cow;
 
+use kernel::members::reason::for_failed_checks;
 use kernel::policies::decide::Slot;
 use kernel::round::{Presence, cause};
 use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{HistoryLinks, MemberChecks, RoundChecks, current_key, name_of, non_empty, nonzero_round, operator_name};
+use super::{
+    Cause, HistoryLinks, MemberChecks, RoundChecks, current_key, name_of, non_empty, nonzero_round, operator_name,
+};
 use crate::kinds::AutomaticMove;
 
 /// A settled round in a list.
@@ -261,6 +264,8 @@ pub struct MoveView {
     pub by: Cow<'static, str>,
     /// Digest of the deciding policy; null if no policy decided.
     pub policy: Option<String>,
+    /// What failed. Only a page of bans or of a node's changes has it, and the latter only for bans and failed checks.
+    pub cause: Option<Cause>,
 }
 
 impl MoveView {
@@ -285,7 +290,24 @@ impl MoveView {
             reason: non_empty(&moved.reason),
             by: by.into(),
             policy,
+            cause: None,
         }
+    }
+
+    /// Adds the cause of a policy's decision, and words the reason to fit it.
+    #[must_use]
+    pub fn caused_by(self, cause: Option<Cause>) -> Self {
+        let moved = self.worded_for(cause.as_ref().is_some_and(Cause::is_failed_check));
+        Self { cause, ..moved }
+    }
+
+    /// Words a policy's reason for a member that answered, if it has failed its check.
+    #[must_use]
+    pub fn worded_for(mut self, has_failed_check: bool) -> Self {
+        if has_failed_check && self.policy.is_some() {
+            self.reason = self.reason.as_deref().map(for_failed_checks);
+        }
+        self
     }
 }
 
@@ -311,8 +333,8 @@ pub struct BanView {
 
 impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
-    pub fn of(moved: &Move, state: &State) -> Self {
-        let began = MoveView::of(moved, state);
+    pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
+        let began = MoveView::of(moved, state).caused_by(cause);
         let ban = state.members.get(&current_key(&moved.node, state)).and_then(|member| member.ban(state.meta.settled));
         let ban = ban.filter(|ban| Some(ban.until) == moved.until);
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }

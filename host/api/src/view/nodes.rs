@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::{
-    CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
+    Cause, CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
     RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
 };
 use crate::kinds::Place;
@@ -307,6 +307,8 @@ pub struct NodeDetail {
     pub ban: Option<BanNow>,
     /// Why it has its standing.
     pub reason: Option<String>,
+    /// What failed, if it is down or a policy has banned it for that; otherwise null.
+    pub cause: Option<Cause>,
     /// Digest of the policy that decided its standing.
     pub decided_by: Option<String>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
@@ -379,10 +381,14 @@ impl NodeDetail {
         let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());
         let until = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
+        let reason = non_empty(&member.shown_reason());
+        let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
+        let is_missing = state.is_missing(member) && !maintenance.as_ref().is_some_and(|window| window.is_active());
+        let is_at_fault = is_missing || hot.standing.is_worse_than(Standing::Good);
         let ban = member.ban(state.meta.settled).map(|ban| BanNow {
             until_round: ban.until.0,
             until_ms: estimated_ms(ban.until, state),
-            reason: non_empty(ban.reason),
+            reason: reason.clone(),
             over: ban.is_over,
             missing: member.is_missing_despite_ban(&state.meta),
         });
@@ -391,11 +397,12 @@ impl NodeDetail {
             node: NodeView::of(node, member, observation, state),
             strikes: Some(hot.strikes),
             ban,
-            reason: non_empty(&profile.reason),
+            reason,
+            cause: Cause::of_member(member, observation.checks.as_ref()).filter(|_| is_at_fault),
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
-            maintenance: MaintenanceWindow::next(member, observation.now_ms, state),
+            maintenance,
             objection: member.objection().map(|objection| ObjectionView::of(node, objection, state)),
             earlier_objections: earlier_objections.map(|objection| ObjectionView::of(node, objection, state)).collect(),
             retirement: member.retirement().map(RetirementView::of),
@@ -434,6 +441,7 @@ impl NodeDetail {
             strikes: None,
             ban: None,
             reason: None,
+            cause: None,
             decided_by: None,
             earliest_return: None,
             probation_left: None,

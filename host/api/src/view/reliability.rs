@@ -6,7 +6,7 @@ use std::fmt;
 use kernel::State;
 use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::members::Member;
-use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past, Uptime};
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -85,12 +85,18 @@ impl ForecastColumns {
 /// Uptimes and forecast in the list of nodes; null for other roles than followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityColumns {
-    /// Uptime in this hour and the one before.
+    /// Rounds up as a share of the counted rounds, which leave out bans, in this hour and the one before.
     pub uptime_hour_percent: Option<Percent>,
-    /// Uptime in this hour and the 24 before.
+    /// The same in this hour and the 24 before.
     pub uptime_day_percent: Option<Percent>,
-    /// Uptime on this day (UTC) and the 30 before.
+    /// The same on this day (UTC) and the 30 before.
     pub uptime_month_percent: Option<Percent>,
+    /// Rounds up as a share of all rounds since it joined, with bans, in this hour and the one before.
+    pub served_hour_percent: Option<Percent>,
+    /// The same in this hour and the 24 before.
+    pub served_day_percent: Option<Percent>,
+    /// The same on this day (UTC) and the 30 before.
+    pub served_month_percent: Option<Percent>,
     /// Failures and forecast.
     #[serde(flatten)]
     pub forecast: ForecastColumns,
@@ -104,8 +110,17 @@ impl ReliabilityColumns {
         }
         let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
             state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
-        let forecast = ForecastColumns::of(member, state);
-        Self { uptime_hour_percent, uptime_day_percent, uptime_month_percent, forecast }
+        let [served_hour_percent, served_day_percent, served_month_percent] =
+            state.served(member).map(|served| served.millionths().map(Percent));
+        Self {
+            uptime_hour_percent,
+            uptime_day_percent,
+            uptime_month_percent,
+            served_hour_percent,
+            served_day_percent,
+            served_month_percent,
+            forecast: ForecastColumns::of(member, state),
+        }
     }
 }
 
@@ -127,18 +142,31 @@ pub struct UptimeView {
     pub percent: Option<Percent>,
     /// The median of the nodes in the queue.
     pub median_percent: Option<Percent>,
+    /// All rounds of the period since the node joined, also those of bans and those in which it had no fair chance.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub rounds_all: u32,
+    /// Share of all these rounds in which it answered; null if there are none.
+    pub served_percent: Option<Percent>,
 }
 
 impl UptimeView {
     fn sentence(&self) -> String {
-        let length = format_duration(self.length_ms);
+        let (length, up) = (format_duration(self.length_ms), self.rounds_up);
+        let (counted, all) = (up.saturating_add(self.rounds_down), rounds(self.rounds_all.into()));
+        let served = self.served_percent.filter(|_| self.rounds_all > counted);
+        let with_bans =
+            served.map(|served| format!(" With bans it is {served} ({up} of all {all}).")).unwrap_or_default();
         let Some(percent) = self.percent else {
-            return format!("No round of the last {length} counts for this node's uptime.");
+            return format!("No round of the last {length} counts for this node's uptime.{with_bans}");
         };
-        let all = rounds(u64::from(self.rounds_up) + u64::from(self.rounds_down));
+        let of = if served.is_some() {
+            pluralize(&counted, "counted round", "counted rounds")
+        } else {
+            format!("all {all}")
+        };
         let median = self.median_percent.map(|median| format!("; the network's median is {median}"));
-        let (up, median) = (self.rounds_up, median.unwrap_or_default());
-        format!("Uptime in the last {length} is {percent} ({up} of {all}){median}.")
+        format!("Uptime in the last {length} is {percent} ({up} of {of}){}.{with_bans}", median.unwrap_or_default())
     }
 }
 
@@ -159,17 +187,19 @@ impl ReliabilityView {
     pub fn of(member: &Member, state: &State) -> Self {
         let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
         let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
-        let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
-        let view = |((period, start_ms), (uptime, median)): ((&'static str, u64), (Uptime, Option<u32>))| UptimeView {
+        let figures = state.uptimes(member).into_iter().zip(state.served(member)).zip(state.median_uptimes());
+        let uptime = periods.zip(figures).map(|((period, start_ms), ((uptime, served), median))| UptimeView {
             period: period.into(),
             length_ms: state.meta.settled_ms.saturating_sub(start_ms),
             rounds_up: uptime.up,
             rounds_down: uptime.down,
             percent: uptime.millionths().map(Percent),
             median_percent: median.map(Percent),
-        };
+            rounds_all: served.up.saturating_add(served.down),
+            served_percent: served.millionths().map(Percent),
+        });
         Self {
-            uptime: periods.zip(figures).map(view).collect(),
+            uptime: uptime.collect(),
             forecast: ForecastColumns::of(member, state),
             no_forecast: state.forecast(member).err().map(|reason| reason.name().into()),
         }

@@ -1,6 +1,6 @@
 //! Turns events into lines of text, and counts them for the summary.
 
-use api::view::operator_name;
+use api::view::{MoveView, operator_name};
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
@@ -27,7 +27,11 @@ impl Tally {
     pub fn record(&mut self, event: &ClusterEvent, state: &State) -> Vec<String> {
         match event {
             ClusterEvent::Round(record) => self.round(record),
-            ClusterEvent::Moved(moved) => self.moved(moved, &name(state, &moved.node)),
+            ClusterEvent::Moved(moved) => {
+                let lacks_service = state.members.get(&moved.node).is_some_and(|member| member.lacks_service());
+                let reason = MoveView::of(moved, state).worded_for(lacks_service).reason.unwrap_or_default();
+                self.moved(&Move { reason, ..Move::clone(moved) }, &name(state, &moved.node))
+            }
             ClusterEvent::Claimed { node, answer: Ok(paid) } => {
                 self.claims += 1;
                 let name = name(state, node);

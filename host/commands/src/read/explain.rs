@@ -1,5 +1,7 @@
 //! `pingward explain`: why a node has its standing and points.
 
+use std::io::IsTerminal as _;
+
 use api::view::explanation::{Advice, Explanation, Paragraph};
 use clap::Args;
 use futures_util::future::BoxFuture;
@@ -20,8 +22,8 @@ pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what
 
 pub fn long_about() -> String {
     format!(
-        "{ABOUT}\n\nShows what each super saw, which policy decided and why, how many more rounds the node can miss, \
-         its last incident, and what its owner can do. With a follower's config, the command finds a super, even while \
+        "{ABOUT}\n\nShows what failed and its cure, what comes next, the last incident and the uptime. The evidence has \
+         what each super saw, and which policy decided and why. With a follower's config, the command finds a super, even while \
          the follower is stopped. This works for every stored round, and for every ban while the node is known."
     )
 }
@@ -46,6 +48,9 @@ pub struct Question {
     /// The round; the default is the one in which the node was warned, suspended or banned, or else the last one
     #[arg(long, value_name = "N")]
     round: Option<u64>,
+    /// Also show the evidence in a terminal; with --round, and in a pipe, it is always shown
+    #[arg(long)]
+    evidence: bool,
 }
 
 impl Explain {
@@ -63,14 +68,15 @@ impl Question {
             let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
             let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
             let options = if is_own { source.connection.as_typed() } else { DEFAULT_OPTIONS.into() };
-            source.output().show(&explanation, |explanation| text(explanation, &options))?;
+            let folds = !self.evidence && self.round.is_none() && std::io::stdout().is_terminal();
+            source.output().show(&explanation, |explanation| text(explanation, &options, folds))?;
             Ok((api, explanation))
         })
     }
 }
 
 /// The commands in the advice get `options`, because the super cannot know where the owner has the config.
-fn text(explanation: &Explanation, options: &str) -> String {
+fn text(explanation: &Explanation, options: &str, folds_evidence: bool) -> String {
     let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
@@ -81,5 +87,8 @@ fn text(explanation: &Explanation, options: &str) -> String {
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
     };
-    explanation.text.iter().map(paragraph).collect::<Vec<_>>().join("\n")
+    let (folded, shown): (Vec<_>, Vec<_>) = explanation.text.iter().partition(|part| folds_evidence && part.evidence);
+    let more =
+        (!folded.is_empty()).then(|| format!("For the evidence of round {}, add --evidence.\n", explanation.round));
+    shown.into_iter().map(paragraph).chain(more).collect::<Vec<_>>().join("\n")
 }

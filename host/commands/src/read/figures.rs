@@ -11,21 +11,37 @@ pub struct Figure {
     read: fn(&ReliabilityColumns) -> Option<String>,
 }
 
-const FIGURES: [Figure; 7] = [
+/// The heading of a share names its denominator: the rounds that count for the uptime, or all rounds with bans.
+const FIGURES: [Figure; 10] = [
     Figure {
         name: "uptime_hour_percent",
-        heading: "uptime 1 h",
+        heading: "up/counted 1 h",
         read: |node| node.uptime_hour_percent.map(|share| share.to_string()),
     },
     Figure {
+        name: "served_hour_percent",
+        heading: "up/all 1 h",
+        read: |node| node.served_hour_percent.map(|share| share.to_string()),
+    },
+    Figure {
         name: "uptime_day_percent",
-        heading: "uptime 24 h",
+        heading: "up/counted 24 h",
         read: |node| node.uptime_day_percent.map(|share| share.to_string()),
     },
     Figure {
+        name: "served_day_percent",
+        heading: "up/all 24 h",
+        read: |node| node.served_day_percent.map(|share| share.to_string()),
+    },
+    Figure {
         name: "uptime_month_percent",
-        heading: "uptime 30 d",
+        heading: "up/counted 30 d",
         read: |node| node.uptime_month_percent.map(|share| share.to_string()),
+    },
+    Figure {
+        name: "served_month_percent",
+        heading: "up/all 30 d",
+        read: |node| node.served_month_percent.map(|share| share.to_string()),
     },
     Figure {
         name: "failures_7d",

@@ -231,14 +231,19 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
 
 /// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
 fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
-    let shown =
-        ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let shown = [
+        "uptime_day_percent",
+        "served_day_percent",
+        "failures_7d",
+        "down_6h_percent",
+        sort.unwrap_or_default().trim_start_matches('-'),
+    ];
     let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
     let has_checks = nodes.iter().any(|node| node.check.is_some());
     headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
-    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
+    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream", "up/counted 24 h"]);
     for node in nodes {
         let cells = [
             field(&node.name),
@@ -269,35 +274,59 @@ pub fn node_text(detail: &NodeDetail) -> String {
         ("node", field(&node.node)),
         ("name", field(&node.name)),
         ("role", field(&node.role)),
+        ("cause", field(&detail.cause.as_ref().map(|cause| cause.text.clone()))),
+        ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
+        ("standing", field(&node.standing)),
+        ("reason", field(&detail.reason)),
+        ("strikes", field(&detail.strikes)),
+        ("warning", field(&detail.warning)),
+    ];
+    if let Some(ban) = &detail.ban {
+        let end = if ban.over {
+            "over: the node may return, on probation".into()
+        } else {
+            format!("about {}", time(ban.until_ms))
+        };
+        rows.push(("banned until", format!("round {}, {end}", ban.until_round)));
+    }
+    rows.extend([
         ("ip", field(&node.ip)),
         ("port", field(&node.port)),
         ("address", field(&node.address)),
         ("rest", field(&node.rest)),
-        ("version", field(&node.version)),
+        ("version", field(&node.software)),
+        ("protocol", field(&node.version)),
         ("stream open", field(&node.connected)),
         ("in the queue", field(&node.queued)),
         ("presence", field(&node.presence)),
         ("joined in round", field(&node.joined_round)),
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
-        ("standing", field(&node.standing)),
-        ("reason", field(&detail.reason)),
-        ("strikes", field(&detail.strikes)),
         ("class", field(&detail.class)),
         ("owner", field(&node.owner)),
         ("earned", field(&detail.earned)),
-        ("warning", field(&detail.warning)),
-    ];
+    ]);
     rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
     rows.extend(checks::node_rows(detail));
-    let figures = known_figures(std::slice::from_ref(node), |_| true);
+    let shares = &node.reliability;
+    for (period, uptime, served) in [
+        ("uptime 1 h", shares.uptime_hour_percent, shares.served_hour_percent),
+        ("uptime 24 h", shares.uptime_day_percent, shares.served_day_percent),
+        ("uptime 30 d", shares.uptime_month_percent, shares.served_month_percent),
+    ] {
+        let uptime = uptime.map(|share| format!("{share} of counted rounds"));
+        let served = served.map(|share| format!("{share} of all rounds, with bans"));
+        rows.extend(uptime.into_iter().chain(served).reduce(|a, b| format!("{a}; {b}")).map(|text| (period, text)));
+    }
+    let figures =
+        known_figures(std::slice::from_ref(node), |name| name.starts_with("failures") || name.starts_with("down"));
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
     if let Some(accepted) = &node.outdated {
         let version = field(&node.version);
         rows.push((
             "outdated",
-            format!("the node has version {version}, the cluster accepts {accepted}: update the node"),
+            format!("the node has protocol {version}, the cluster accepts {accepted}: update the node"),
         ));
     }
     if node.expelled {
@@ -320,16 +349,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
     if let Some(address) = &detail.same_key {
         rows.push(("same key", format!("another machine connects with this key, from {address}")));
     }
-    if let Some(ban) = &detail.ban {
-        rows.push(("banned until round", field(&ban.until_round)));
-        let until = if ban.over {
-            "over: the node may return, on probation".into()
-        } else {
-            format!("about {}", time(ban.until_ms))
-        };
-        rows.push(("banned until", until));
-        rows.push(("ban reason", field(&ban.reason)));
-    }
+    rows.retain(|(_, value)| value != NONE);
     pairs(&rows)
 }
 
@@ -371,7 +391,52 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
         let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() });
-        assert!(text.contains("the node has version 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
+        assert!(text.contains("the node has protocol 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
+    }
+
+    #[test]
+    fn a_banned_node_begins_with_the_cause_and_has_no_empty_rows() {
+        let reason = Some(String::from("4 strikes"));
+        let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75, "served_day_percent": 50 })).unwrap();
+        let (version, software) = (Some("0.1".into()), Some("0.6.0".into()));
+        let detail = NodeDetail {
+            node: NodeView {
+                node: "8a".into(),
+                standing: Some("banned".into()),
+                version,
+                software,
+                reliability,
+                ..follower()
+            },
+            ban: Some(view::BanNow {
+                until_round: 9,
+                until_ms: 0,
+                reason: reason.clone(),
+                over: false,
+                missing: false,
+            }),
+            cause: Some(view::Cause::new(view::CauseKind::FailedCheck, Some("answered 404"))),
+            reason,
+            ..NodeDetail::default()
+        };
+        check(
+            &node_text(&detail),
+            "
+node          8a
+name          follower-1
+role          follower
+cause         failed its check: answered 404
+cure          Repair the node's service, and then let a super check it again.
+standing      banned
+reason        4 strikes
+banned until  round 9, about 1970-01-01 00:00:00Z
+version       0.6.0
+protocol      0.1
+stream open   no
+in the queue  no
+uptime 24 h   75 % of counted rounds; 50 % of all rounds, with bans
+",
+        );
     }
 
     #[test]

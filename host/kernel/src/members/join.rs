@@ -38,8 +38,11 @@ impl State {
         if !meta.settings.accept_versions.accepts(join.version) {
             return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
         }
-        if let Some(Ban { until, reason, .. }) = existing.and_then(|member| member.active_ban(meta.settled)) {
-            return Err(HelloRejection::Banned { until, until_ms: self.round_end_ms(until), reason: reason.into() });
+        if let Some(member) = existing
+            && let Some(Ban { until, .. }) = member.active_ban(meta.settled)
+        {
+            let (until_ms, reason) = (self.round_end_ms(until), member.shown_reason());
+            return Err(HelloRejection::Banned { until, until_ms, reason });
         }
         if meta.settings.requires_declared_port() {
             if join.port != hello.source_port {

@@ -154,7 +154,7 @@ impl State {
             round: self.meta.settled,
             presence: member.hot.presence,
             standing: member.hot.standing,
-            reason: member.profile.reason.clone(),
+            reason: member.shown_reason(),
             earned: member.hot.earned,
             wallet: self.wallets.get(node).map_or(Points::ZERO, |wallet| wallet.balance),
             until: Some(member.hot.until).filter(|until| *until > RoundId(0)),

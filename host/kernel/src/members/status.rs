@@ -71,11 +71,11 @@ impl State {
         if member.retirement().is_some() {
             return Err(Some(HelloRejection::Retired));
         }
-        if let Some(Ban { until, reason, .. }) = member.ban(self.meta.settled) {
+        if let Some(Ban { until, .. }) = member.ban(self.meta.settled) {
             return Err(Some(HelloRejection::Banned {
                 until,
                 until_ms: self.round_end_ms(until),
-                reason: reason.into(),
+                reason: member.shown_reason(),
             }));
         }
         match member.hot.queue_state {

@@ -61,7 +61,7 @@ impl Outlook {
             .clone()
             .map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms)))
             .collect();
-        let condition = if self.fails_check { "if that goes on" } else { "if it stays away" };
+        let condition = if self.fails_check { "if its checks keep failing" } else { "if it stays away" };
         let steps = last.map(|_| format!("{condition} it is {}", steps.join(" and ")));
         let hold = match self.lasting_hold() {
             Some(held) => {
@@ -75,11 +75,10 @@ impl Outlook {
         let counts_misses = |last: &&Threshold| {
             self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
         };
-        let misses = last.filter(counts_misses).map(|last| format!("{} of {} misses", self.strikes, last.strikes));
-        let text = match (misses, self.fails_check) {
-            (Some(misses), true) => format!("its service fails the check: {misses}; {future}"),
-            (Some(misses), false) => format!("{misses}; {future}"),
-            (None, true) => format!("its service fails the check; {future}"),
+        let text = match (last.filter(counts_misses), self.fails_check) {
+            (Some(last), true) => format!("{} of {} strikes; {future}", self.strikes, last.strikes),
+            (Some(last), false) => format!("{} of {} misses; {future}", self.strikes, last.strikes),
+            (None, true) => future,
             (None, false) => format!("the node is missing; {future}"),
         };
         let cause = |step: &Threshold| {

@@ -3,10 +3,11 @@
 //! Invariants: every standing but `good` has advice, and no advice names a request that the cluster would refuse.
 
 use api::text::format_utc;
+use api::view::CauseKind;
 use api::view::explanation::{Advice, Explanation};
 use kernel::Standing;
-use kernel::round::{Presence, fact};
-use kernel::settlement::grounds::{Grounds, PingResult};
+use kernel::round::Presence;
+use kernel::settlement::grounds::Grounds;
 
 use super::sentences::{enumerate, label};
 use super::{Background, checks};
@@ -14,37 +15,17 @@ use super::{Background, checks};
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
 
-/// Why a member was down in a round, as far as the supers can tell.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
-    NoConnection,
-    NoAnswer,
-    LateAnswer,
-    InvalidMessages,
-    FailedCheck,
-}
-
 /// What the supers saw of a member in a round that counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Observation {
     Up,
-    Down(Fault),
+    Down(CauseKind),
 }
 
 impl Observation {
     /// `None` if the member had no fair chance.
     pub fn of(grounds: &Grounds) -> Option<Self> {
-        let has = |facts: u16| grounds.facts & facts != 0;
-        let was_pinged = has(fact::MISSED) || grounds.sightings.iter().any(|one| one.result == PingResult::Missed);
-        Some(match grounds.presence {
-            Presence::Unknown => return None,
-            Presence::Up => Self::Up,
-            Presence::Down if has(fact::FAILED_CHECK) => Self::Down(Fault::FailedCheck),
-            Presence::Down if has(fact::MALFORMED | fact::FLOOD) => Self::Down(Fault::InvalidMessages),
-            Presence::Down if has(fact::LATE | fact::STALE_NONCE) => Self::Down(Fault::LateAnswer),
-            Presence::Down if was_pinged => Self::Down(Fault::NoAnswer),
-            Presence::Down => Self::Down(Fault::NoConnection),
-        })
+        CauseKind::of(grounds).map(Self::Down).or((grounds.presence == Presence::Up).then_some(Self::Up))
     }
 }
 
@@ -70,11 +51,11 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.push(step("expelled", text, background.has_points.then_some(claim.as_str())));
     } else {
         all.extend(cause(explanation, background));
-        let repair_service = repair(Fault::FailedCheck);
+        let repair_service = repair(CauseKind::FailedCheck);
         if checks::has_failed(explanation) && all.iter().all(|advice| advice.cause != repair_service.cause) {
             all.push(repair_service);
         }
-        all.extend(way_back(explanation, background.standing));
+        all.extend(way_back(explanation, background));
     }
     all.extend(objections(explanation, background.standing));
     all.extend(history(explanation));
@@ -102,10 +83,11 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
             step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
         }
         _ if now.out && standing != Standing::Banned => {
-            step("left", "Start the node, or its service, to earn points again.", Some("run"))
+            step("left", "The node earns nothing until it connects again. Run it, unless it runs already.", Some("run"))
         }
         (Some(Observation::Down(_)), _) if is_in_maintenance => {
-            let text = "When the work is done, start the node. If you end the window early, you keep the unused time.";
+            let text =
+                "The node must be up when the window ends. If you end the window early, you keep the unused time.";
             linked(step("maintenance", text, Some("maintenance end")), "maintenance")
         }
         (Some(Observation::Down(fault)), _) | (None, Some(Observation::Down(fault))) => repair(fault),
@@ -121,42 +103,21 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     })
 }
 
-/// A node whose health command fails neither connects nor answers, and no super can tell that from other faults.
-fn repair(fault: Fault) -> Advice {
-    let (cause, text) = match fault {
-        Fault::NoConnection => (
-            "no_connection",
-            "The node was not connected. Start it. If it runs, check its network and any health command.",
-        ),
-        Fault::NoAnswer => (
-            "no_answer",
-            "The node was connected, but did not answer. It may hang, its machine may be asleep or overloaded, or its \
-             health command may fail.",
-        ),
-        Fault::LateAnswer => {
-            ("late_answer", "The node answered too late. Check the load of its machine and of its network.")
-        }
-        Fault::InvalidMessages => {
-            ("invalid_messages", "The node sent invalid or too many messages. Install the release of the supers.")
-        }
-        Fault::FailedCheck => {
-            ("failed_check", "The node's service failed its check. Repair it, and then let a super check it again.")
-        }
-    };
-    step(cause, text, Some("doctor"))
+fn repair(fault: CauseKind) -> Advice {
+    step(fault.name(), fault.cure(), Some("doctor"))
 }
 
 /// How a member gets from a ban or a probation back to good standing.
-fn way_back(explanation: &Explanation, standing: Standing) -> Option<Advice> {
-    Some(match standing {
-        Standing::Banned if explanation.now.until_ms.is_some() => {
+fn way_back(explanation: &Explanation, background: &Background) -> Option<Advice> {
+    Some(match background.standing {
+        Standing::Banned if explanation.now.until_ms.is_some() || !background.is_missing_despite_ban => {
             step("banned", "Keep the node running: it connects when the ban ends, and returns on probation.", None)
         }
         Standing::Banned => {
-            step("banned", "Nothing keeps the node out any more. Start it, or its service.", Some("run"))
+            step("banned", "Nothing keeps the node out any more. Run it, unless it runs already.", Some("run"))
         }
         Standing::Probation => {
-            step("probation", "Keep the node running. On probation, the ban policy may allow fewer misses.", None)
+            step("probation", "Keep the node running. On probation, the ban policy may be stricter.", None)
         }
         Standing::Good | Standing::Warned | Standing::Suspended => return None,
     })

@@ -1,6 +1,6 @@
 //! The checks of a member's service in sentences.
 
-use api::view::explanation::{Explanation, SeenView, Situation};
+use api::view::explanation::{Explanation, SeenView};
 use api::view::{CheckView, MemberChecks};
 use kernel::Standing;
 use kernel::checks::CheckMode;
@@ -35,8 +35,9 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
     text.into_iter().map(Sentence::from).chain([policy_sentence("check", policy)]).collect()
 }
 
-/// The member's place in the pool, and its latest checks unless they are those of the explained round.
-pub(super) fn now(now: &Situation, standing: Standing, explained_round: u64) -> Vec<String> {
+/// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
+pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> {
+    let now = &explanation.now;
     let Some(in_pool) = now.in_pool else { return Vec::new() };
     let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
     let pool = match (in_pool, outcome) {
@@ -60,7 +61,12 @@ pub(super) fn now(now: &Situation, standing: Standing, explained_round: u64) -> 
         format!("Its replies were wrong several times, so it returns only if it keeps passing until round {round}.")
     }));
     text.extend(now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}.")));
-    if let Some(checks) = now.checks.as_ref().filter(|checks| checks.round != explained_round) {
+    let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
+        Passed => checks.round != explanation.round,
+        Failed => explanation.cause.is_none() || standing == Standing::Good && checks.round != explanation.round,
+        Unknown => true,
+    };
+    if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
     text

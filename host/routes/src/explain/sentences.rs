@@ -6,6 +6,7 @@ use api::view::MoveView;
 use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
+use kernel::members::reason::for_failed_checks;
 use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::PingResult;
@@ -36,29 +37,32 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     let sections = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("incident", "Last incident".into(), None, situation::incident(explanation)),
+        ("uptime", "Uptime".into(), None, uptime),
         ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),
         ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation, background)),
         ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
-        ("uptime", "Uptime".into(), None, uptime),
     ];
     let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>)| {
         let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
-        Section { kind: kind.into(), title, time_ms, sentences }
+        let evidence = !matches!(kind, "now" | "incident" | "uptime");
+        Section { kind: kind.into(), title, time_ms, sentences, evidence }
     };
     sections.into_iter().map(section).filter(|section| !section.sentences.is_empty()).collect()
 }
 
-/// The sections and the advice in plain text. The advice comes last, because a terminal shows the end of a long text.
+/// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.
 pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragraph> {
     let paragraph = |section: &Section| {
         let time = section.time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
         let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
-        Paragraph { title: format!("{}{time}", section.title), sentences: sentences.collect() }
+        let title = format!("{}{time}", section.title);
+        Paragraph { title, sentences: sentences.collect(), evidence: section.evidence }
     };
     let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
-    let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect() };
-    sections.iter().map(paragraph).chain((!advice.is_empty()).then_some(steps)).collect()
+    let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect(), evidence: false };
+    let mut paragraphs = sections.iter().map(paragraph);
+    paragraphs.next().into_iter().chain((!advice.is_empty()).then_some(steps)).chain(paragraphs).collect()
 }
 
 /// A name, or the first digits of the key.
@@ -150,16 +154,17 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         let causes = cause_words(background.causes, is_enforced(explanation));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
+    let mut said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
+    if background.facts & fact::FAILED_CHECK != 0 {
+        said = said.as_deref().map(for_failed_checks);
+    }
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
         text.extend(policy("ban", part));
         if let Some(verdict) = &explanation.verdict {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
-            let reason = because(part.reason.as_ref());
+            let reason = because(said.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
-            if background.facts & fact::FAILED_CHECK != 0 {
-                text.push("For policies, a failed check is a missed round.".into());
-            }
             text.extend(
                 exceptions
                     .iter()
@@ -168,8 +173,7 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
             );
         }
     }
-    let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
-    text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said))));
+    text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said.as_ref()))));
     text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
     text.extend(payment(explanation, background));
     let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());

@@ -37,8 +37,9 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         let consequence = "Its key cannot connect again. Its earned points can still be claimed.";
         return vec![expelled.text(because(reason.as_ref())), consequence.into()];
     }
-    let mut text: Vec<Sentence> =
-        vec![format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into()];
+    let mut text =
+        Vec::from_iter(explanation.cause.iter().map(|cause| Sentence::from(format!("{name} {}.", cause.text))));
+    text.push(format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into());
     text.extend(consequence(now, background.standing));
     text.extend(now.refused.as_ref().map(|limit| {
         Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
@@ -51,13 +52,13 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
     text.extend(suspect_rounds(now.suspect_rounds));
-    text.extend(checks::now(now, background.standing, explanation.round).into_iter().map(Sentence::from));
+    text.extend(checks::now(explanation, background.standing).into_iter().map(Sentence::from));
     // An early warning names the same times as the thresholds.
     let has_times =
         now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
     let warning = if has_times { &background.cluster_warning } else { &now.warning };
     text.extend(warning.as_ref().map(|warning| Sentence::from(format!("Warning: {warning}."))));
-    text.extend(thresholds(now).into_iter().map(Sentence::from));
+    text.extend(thresholds(now, background.enforces_checks).into_iter().map(Sentence::from));
     if background.is_delayed_by_guardrail {
         text.push("A guardrail delays this. An operator can allow it earlier.".into());
     }
@@ -96,8 +97,8 @@ fn suspect_rounds(count: u32) -> Option<Sentence> {
     })
 }
 
-fn thresholds(now: &Situation) -> Vec<String> {
-    let (if_away, miss) = if checks::is_enforced(now.checks.as_ref()) {
+fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
+    let (if_away, miss) = if enforces_checks {
         ("If it were down in every round from now on", "be down for")
     } else {
         ("If it missed every round from now on", "miss")

@@ -11,7 +11,7 @@ use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
 use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
 use store::{MoveKey, Seek, Store, StoreError};
-use supernode::incident::{self, PAGE};
+use supernode::incident::{self, PAGE, has_failed_check};
 use wire::message::Incident;
 
 use super::{ExplainError, ReadState};
@@ -109,9 +109,10 @@ impl StoredRound {
                 None => read_member_grounds(cluster, store, member, cause_round)?,
             },
         };
+        let last_ban = bans.last().map(|ban| &ban.moved);
         Ok(Self {
             round,
-            incident: incident::find_last(&latest, bans.last().map(|ban| &ban.moved), standing),
+            incident: incident::find_last(store, (node, member.profile.number), (&latest, last_ban), standing)?,
             cause_grounds,
             grounds,
             reward,
@@ -254,11 +255,6 @@ fn exceptions_in(record: Option<&RoundRecord>, numbers: &[MemberNumber]) -> Vec<
 
 fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {
     numbers.iter().find_map(|number| record.members.binary_search(number).ok())
-}
-
-/// Whether a member answered in a round, and was down by its check.
-pub fn has_failed_check(record: &RoundRecord, number: MemberNumber) -> bool {
-    record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&number).is_ok())
 }
 
 fn presence(record: &RoundRecord, at: usize) -> Presence {

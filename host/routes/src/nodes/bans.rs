@@ -2,14 +2,15 @@
 
 use api::problem::{Code, Problem};
 use api::request::{BanBody, LiftBody};
-use api::view::{BanView, Banned, Bans, Changed};
+use api::view::{BanView, Banned, Bans, Changed, current_key};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::{Operation, Rejection, RoundId, Standing};
+use kernel::{Move, MoveCause, Operation, Rejection, RoundId, Standing};
 use rest::input::{COMPENSATION_BYTES, JsonBody, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use store::MoveKey;
+use supernode::incident::read_ban_cause;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -26,11 +27,22 @@ pub async fn bans(
     QueryParams(query): QueryParams<ListQuery>,
 ) -> Result<ReadResponse<Bans>, Problem> {
     let (limit, seek) = (query.limit(HISTORY_PAGE)?, query.seek::<MoveKey>()?);
+    let group = app.part.group.clone();
     app.history(
         app.await_freshness(query.level()).await?,
-        move |store| Ok((store.moves_to(Standing::Banned, seek, limit)?, store.moves_since()?)),
-        move |(page, since), state| Bans {
-            bans: page.items.iter().map(|moved| BanView::of(moved, state)).collect(),
+        move |store| {
+            let page = store.moves_to(Standing::Banned, seek, limit)?;
+            let cause = |ban: &Move| match ban.by {
+                MoveCause::Policy(_) => {
+                    read_ban_cause(store, &group.read(|state| current_key(&ban.node, state)), ban.round)
+                }
+                MoveCause::Host | MoveCause::Operator(_) => Ok(None),
+            };
+            let causes = page.items.iter().map(cause).collect::<Result<Vec<_>, _>>()?;
+            Ok((page, causes, store.moves_since()?))
+        },
+        move |(page, causes, since), state| Bans {
+            bans: page.items.iter().zip(causes).map(|(moved, cause)| BanView::of(moved, cause, state)).collect(),
             links: history_links(&page, seek.as_ref(), since, state),
         },
     )

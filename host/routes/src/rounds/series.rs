@@ -10,10 +10,10 @@ use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
 use store::{Seek, Store, StoreError};
+use supernode::incident::has_failed_check;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
-use crate::explain::has_failed_check;
 use crate::nodes::no_member;
 use crate::path::PathParam;
 use crate::response::ReadResponse;

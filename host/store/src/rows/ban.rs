@@ -1,7 +1,7 @@
 //! A ban with its grounds. It is stored until its member is removed, whatever the limit of history is.
 
-use kernel::NodeId;
 use kernel::settlement::grounds::BanRecord;
+use kernel::{NodeId, RoundId};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::Store;
@@ -60,6 +60,22 @@ impl Store {
     /// The bans of a member since feature level 3, oldest first. Each names the key that the member had then.
     pub fn bans_of(&self, node: &NodeId) -> Result<Vec<BanRecord>, StoreError> {
         read_all(&self.reader()?.open_table(BANS).map_err(disk_error)?, node)
+    }
+
+    /// The ban that a policy gave a member in a round. `node` is the member's current key.
+    pub fn ban_in(&self, node: &NodeId, round: RoundId) -> Result<Option<BanRecord>, StoreError> {
+        let table = self.reader()?.open_table(BANS).map_err(disk_error)?;
+        let rows = table.range(node.0.as_slice()..=key(node, u64::MAX).as_slice()).map_err(disk_error)?;
+        for row in rows.rev() {
+            let ban: BanRecord = decode(TABLE, node, row.map_err(disk_error)?.1.value())?;
+            if ban.moved.round < round {
+                break;
+            }
+            if ban.moved.round == round && ban.grounds.is_some() {
+                return Ok(Some(ban));
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -25,6 +25,9 @@ pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut
     };
     reason_and_round_are_shown(tab);
     tab.see(".facts", "In the poolno");
+    tab.wait_for(
+        "/^follower-3 failed its check(?!.*(miss|next answer))/.test(document.querySelector('.notice').textContent)",
+    );
     tab.open(&api_of(api, "follower-3"), "");
     tab.see("h2", "Your service");
     reason_and_round_are_shown(tab);

@@ -46,8 +46,10 @@ fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, proces
     process.kill();
     wait_for_standing(&site.api, "f-1", "warned");
     tab.open(&site.api, "nodes/f-1");
-    tab.see(".advice", "The node was not connected. Start it.");
+    tab.see(".notice", "f-1 was not connected");
+    tab.see(".advice", "Start the node.");
     tab.see(".advice code", "pingward doctor --config node.toml");
+    tab.click("#explanation summary", "Evidence");
     tab.see("#explanation .recent [data-is=down]", "");
     tab.wait_for(r"!/`|\+x|\dZ/.test(document.querySelector('main').textContent)");
     tab.wait_for("document.title.startsWith('f-1 ·')");

@@ -12,7 +12,7 @@ use commands::options::duration::duration_ms;
 use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
-use commands::text::{Columns, field, pluralize, short, time};
+use commands::text::{Columns, field, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
 use serde_json::Value;
@@ -44,7 +44,17 @@ impl Bans {
         match self.change {
             Some(BansChange::Add(add)) => add.run().await,
             Some(BansChange::Lift(lift)) => lift.run().await,
-            None => self.source.show(&self.page.route("/v1/bans")?, bans_text).await,
+            None => {
+                let mut cures = BTreeSet::new();
+                let text = |answer: &view::Bans| {
+                    let causes = answer.bans.iter().filter(|ban| ban.active).filter_map(|ban| ban.began.cause.as_ref());
+                    cures.extend(causes.map(|cause| cause.cure.clone()));
+                    bans_text(answer)
+                };
+                self.source.show(&self.page.route("/v1/bans")?, text).await?;
+                cures.iter().for_each(|cure| note(&format!("cure: {}", field(cure))));
+                Ok(())
+            }
         }
     }
 }
@@ -67,7 +77,11 @@ fn bans_text(answer: &view::Bans) -> String {
             field(active),
             field(&ban.by),
             short(&ban.policy),
-            field(&ban.reason),
+            match (&ban.cause, &ban.reason) {
+                (Some(cause), Some(reason)) => format!("{}; {reason}", cause.text),
+                (Some(cause), None) => cause.text.clone(),
+                (None, reason) => field(reason),
+            },
         ]);
     }
     columns.text("no node was banned")

@@ -119,9 +119,9 @@ fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> S
     if nodes.is_empty() {
         return format!("{summary}\n");
     }
-    let figures = known_figures(nodes, |name| name != "uptime_hour_percent");
+    let figures = known_figures(nodes, |name| !name.ends_with("_hour_percent"));
     let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|figure| figure.heading)).collect();
-    let mut columns = Columns::new(&headings);
+    let mut columns = Columns::new(&headings).hiding_first(&["up/counted 30 d", "up/all 30 d"]);
     for node in nodes {
         let figures = figures.iter().map(|figure| field(&figure.text(node)));
         columns.row([field(&node.name), short(&node.node)].into_iter().chain(figures));
@@ -162,6 +162,7 @@ fn fit_text(fit: &ForecastFit) -> String {
     };
     format!(
         "Learned from {} hours of {}, and scored on {} later hours.\n\n{}\n{}\n\
+         forecast, observed: the expected and the real failures, as a share of all forecasts\n\
          skill: 100 % is perfect; 0 % is no better than the same forecast for all nodes\n\
          top 1 %: the nodes with the highest forecast; how many went down, and their share of all failures\n\n\
          {advice}\n",
@@ -188,7 +189,7 @@ mod tests {
         let text = ranking_text(&network, &[node], "6");
         assert!(text.starts_with("Forecasts begin in 1 hour,"), "{text}");
         assert!(
-            text.ends_with("name  key       uptime 24 h  failures 7 d\na     8a88e3dd  99.99 %      3\n"),
+            text.ends_with("name  key       up/counted 24 h  failures 7 d\na     8a88e3dd  99.99 %          3\n"),
             "{text}"
         );
     }

@@ -289,6 +289,7 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
     rig.settle_checks(&[(1, NOT_FOUND)]).await;
     let round = rig.settle_checks(&[(1, STALE)]).await;
     let lasting = [
+        "follower-1 failed its check: 3 days behind, limit 6 h.",
         "The node was down: it answered, but its service failed the check.",
         "super-1's check failed after 2.0 ms: 3 days behind, limit 6 h.",
         "with the config {\"max_age\":\"6 h\"}.",
@@ -300,9 +301,16 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
     assert_says(&fresh, &["++cc (+ up, x down, c failed check, . not counted)", "5 passed, 1 failed, 0 unknown."]);
     assert_says(&fresh, &["The node got 0 points, because it passed no check."]);
     assert_eq!(causes(&fresh), ["failed_check", "banned", "object"]);
-    for wrong in ["no answer", "no connection", "last answer"] {
+    for wrong in ["no answer", "no connection", "last answer", "Start"] {
         assert!(!sentences(&fresh).join(" ").contains(wrong), "{wrong}: {fresh:#}");
     }
+    assert_eq!([sentences(&fresh)[0], fresh["text"][1]["title"].as_str().unwrap()], [lasting[0], "What you can do"]);
+    // The next round has no check of the node.
+    rig.settle_checks(&[]).await;
+    assert_eq!(rig.read(&node_path(1, "")).await["cause"], fresh["cause"]);
+    assert_eq!(rig.read("/v1/bans").await["bans"][0]["cause"], fresh["cause"]);
+    let moves = rig.read(&node_path(1, "/moves")).await["moves"].clone();
+    assert_eq!([&moves[0]["cause"]["kind"], &moves[1]["cause"]], [&json!("failed_check"), &fresh["cause"]]);
 
     rig.install_check("1 h").await;
     while rig.get(&format!("/v1/rounds/{round}")).await.status == StatusCode::OK {

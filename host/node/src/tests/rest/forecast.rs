@@ -24,7 +24,7 @@ async fn a_node_that_fails_often_leads_the_ranking_from_the_second_week() {
     }
 
     let sentences = &rig.read(&route).await["sentences"];
-    assert_eq!(sentences[1], "Uptime in the last 1 d is 52 % (13 of 25 rounds); the network's median is 100 %.");
+    assert_eq!(sentences[1], "Uptime in the last 1 d is 52 % (13 of all 25 rounds); the network's median is 100 %.");
     assert_eq!(sentences[3], "Checked once an hour, the node had 84 failures in the last 7 days.");
     assert_eq!(
         sentences[4],

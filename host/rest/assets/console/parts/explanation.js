@@ -49,6 +49,9 @@ export function useExplanation(node, round) {
     objection?.status,
     maintenance?.status,
     address,
+    node.cause?.kind,
+    node.ban?.over,
+    node.check?.outcome,
   ];
   const latest = useResource(`${path} ${state}`, { load: () => get(path), gapMs: 60_000 });
   // The old text stays until the new one arrives, so that the page does not jump in every round.
@@ -81,7 +84,7 @@ function Recent({ recent }) {
     <div class="recent" aria-hidden="true">${words.map(presenceMark)}</div>`;
 }
 
-function Sections({ sections, recent }) {
+function Sections({ sections, recent, round, isOpen }) {
   const span = ({ kind, text, time_ms: ms }) =>
     kind === "time" ? time(ms) : kind === "code" ? code(text.replace(/^`|`$/g, "")) : text;
   const sentence = (spans) =>
@@ -89,7 +92,15 @@ function Sections({ sections, recent }) {
   const section = ({ kind, title, time_ms: ms, sentences }) => html`<div key=${kind} class="sentences">
     <h3>${title} ${ms && html`<span class="muted">${time(ms)}</span>`}</h3>${sentences.map(sentence)}
   </div>`;
-  return html`<div class="columns">${sections.map(section)}</div>`;
+  // The node's page has a table of the uptime.
+  const summary = sections.filter(({ kind, evidence }) => !evidence && kind !== "uptime");
+  return html`<div class="stack">
+    <div class="columns">${summary.map(section)}</div>
+    <details open=${isOpen}>
+      <summary>Evidence of round ${round}</summary>
+      <div class="columns">${sections.filter(({ evidence }) => evidence).map(section)}</div>
+    </details>
+  </div>`;
 }
 
 export function Explanation({ from, round }) {
@@ -100,7 +111,7 @@ export function Explanation({ from, round }) {
   const asOf = from.data && html`<span class="muted">as of round ${from.data.now.round}</span>`;
   return html`<div id="explanation" tabindex="-1">
     <${Card} title=${round ? `Explanation of round ${round}` : "Explanation"} actions=${[asOf, reset]}>
-      <${Loaded} from=${from}>${(data) => html`<${Sections} ...${data} />`}<//>
+      <${Loaded} from=${from}>${(data) => html`<${Sections} key=${round} ...${data} isOpen=${Boolean(round)} />`}<//>
     <//>
   </div>`;
 }

@@ -47,6 +47,8 @@ function amountColumns({ total }) {
 const totalsOf = (columns, earnings) =>
   Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
 
+const UPTIME = "Rounds up, 30 days";
+
 function NodeTable({ earnings, states, onRemove }) {
   const state = (row) => states.get(row.node);
   const amounts = amountColumns(earnings);
@@ -56,7 +58,11 @@ function NodeTable({ earnings, states, onRemove }) {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
     Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
     Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
-    "Uptime, 30 days": (row) => percent(state(row)?.uptime_month_percent),
+    [UPTIME]: (row) =>
+      state(row)
+        ? html`${percent(state(row).uptime_month_percent)} <span class="muted">of counted</span><br />
+          ${percent(state(row).served_month_percent)} <span class="muted">of all, with bans</span>`
+        : NONE,
     ...amounts,
     "Balance today": (row) => number(row.earned),
     "Payout address": (row) =>
@@ -74,7 +80,7 @@ function NodeTable({ earnings, states, onRemove }) {
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
     essential=${["Node", "Standing", "Points", "List"]}
-    numbers=${["Uptime, 30 days", ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
+    numbers=${[UPTIME, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
 }
 
 function PeriodTable({ earnings }) {

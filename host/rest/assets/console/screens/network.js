@@ -1,17 +1,14 @@
 // The network's status page.
 
 import { html } from "../vendor/preact.js";
-import { NONE, actor, count, duration, number, time } from "../lib/format.js";
+import { NONE, count, duration, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
-import { useRole } from "../lib/session.js";
 import { Attention } from "../parts/attention.js";
-import { Card, Loaded, Notice, Page, STANDINGS, Select, Stat, badge, nodeLink, toneOf } from "../parts/basics.js";
+import { Bans } from "../parts/bans.js";
+import { Card, Loaded, Notice, Page, STANDINGS, Select, Stat, badge, toneOf } from "../parts/basics.js";
 import { Chart, meanLine } from "../parts/chart.js";
 import { NetworkDays } from "../parts/days.js";
-import { actionButton } from "../parts/dialog.js";
-import { liftBan } from "../parts/node-actions.js";
-import { History } from "../parts/table.js";
 
 const BUCKETS = 120;
 /** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
@@ -22,19 +19,6 @@ const PRESENCE = [
   { label: "Down, banned or left", color: "bad", value: ({ down, banned, left, rounds }) => (down + banned + left) / rounds },
   meanLine("Unknown", "muted", "unknown"),
 ];
-const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
-const banColumns = (status, roundMs) => ({
-  Node: nodeLink,
-  Time: (ban) => time(ban.time_ms),
-  Reason: (ban) => ban.reason,
-  By: (ban) => actor(ban.by),
-  Ends: ({ active, over, until_round: round }) =>
-    active && !over && roundMs
-      ? html`<span title="after round ${round}">about ${time(status.settled_ms + (round - status.round) * roundMs)}</span>`
-      : NONE,
-  State: (ban) =>
-    ban.active && !ban.over ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`,
-});
 const HEALTH_TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };
 
 function Health({ summary }) {
@@ -113,6 +97,6 @@ export default function Network({ status, query }) {
       <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
       <${Card} title="Standing"><${Loaded} from=${summary}>${(data) => html`<${Standings} ...${data} />`}<//><//>
     </div>
-    <${Card} title="Bans"><${History} path="v1/bans" field="bans" columns=${banColumns(status, roundMs)} none="No node has been banned." /><//>
+    <${Card} title="Bans"><${Bans} status=${status} /><//>
   <//>`;
 }

@@ -27,7 +27,7 @@ import { NodeDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Download } from "../parts/download.js";
 import { Advice, Explanation, explain, explainButton, useExplanation } from "../parts/explanation.js";
-import { incidentNotice, maintenanceNotice } from "../parts/incident.js";
+import { causeOf, incidentNotice, maintenanceNotice } from "../parts/incident.js";
 import { approveEndpoint, ban, expel, liftBan, withdrawEndpoint } from "../parts/node-actions.js";
 import { objectionList } from "../parts/objection.js";
 import { Payments } from "../parts/payments.js";
@@ -36,16 +36,19 @@ import { History, Table } from "../parts/table.js";
 
 const ROUNDS = 100;
 const POINTS = [{ label: "Points", color: "info", value: (round) => round.points ?? 0 }];
-const uptimeColumns = (node) => ({
-  Period: (row) => `Last ${row.period}`,
-  "This node": (row) => percent(node[`uptime_${row.period}_percent`]),
-  "Median of all": (row) => percent(row.median_percent),
-});
+const share = (value, up, rounds) =>
+  html`${percent(value)}<div class="muted">${number(up)} of ${count(rounds, "round")}</div>`;
+const UPTIME_COLUMNS = {
+  Last: (row) => row.period,
+  "Without bans": (row) => share(row.percent, row.rounds_up, row.rounds_up + row.rounds_down),
+  "With bans": (row) => share(row.served_percent, row.rounds_up, row.rounds_all),
+  "Median node, without bans": (row) => percent(row.median_percent),
+};
 
 const MOVE_COLUMNS = {
   Time: (move) => time(move.time_ms),
   Change: (move) => html`<span class="nowrap">${badge(move.from)} → ${badge(move.to)}</span>`,
-  Reason: (move) => move.reason,
+  Cause: (move) => causeOf(move),
   By: (move) => actor(move.by),
   Explanation: ({ round }) => round && explainButton(round),
 };
@@ -74,7 +77,7 @@ function KeyNotices({ node, replaced }) {
     }`;
 }
 
-function Notices({ node }) {
+function Notices({ node, cause }) {
   if (node.expelled) {
     return html`<${Notice} tone="bad" title="An operator has expelled this node"
       hint="The explanation below has the reason. Its earned points can still be claimed. An admin can take the expulsion back." />`;
@@ -85,14 +88,16 @@ function Notices({ node }) {
   const back = node.ban?.over
     ? "The ban is over. The node returns on probation when it connects."
     : node.earliest_return && `It can return at about ${time(node.earliest_return)}.`;
+  const isGood = standing === "good";
+  const left = node.probation_left ? `${count(node.probation_left, "round")} left.` : back;
+  const title = cause ? `${nodeName(node)} ${cause.text}` : capitalize(standing);
   return html`
-    ${checkNotice(node.checks, "Its service")}
-    ${node.warning && html`<${Notice} tone="warn" title=${capitalize(node.warning)} />`}
     ${
-      standing !== "good" &&
-      html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} quote=${node.reason}
-      hint=${node.probation_left ? `${count(node.probation_left, "round")} left.` : back} />`
+      (!isGood || cause) &&
+      html`<${Notice} tone=${isGood ? "warn" : toneOf(standing)} title=${title} quote=${node.reason} hint=${left} />`
     }
+    ${cause?.kind !== "failed_check" && checkNotice(node.checks, "Its service")}
+    ${node.warning && html`<${Notice} tone="warn" title=${capitalize(node.warning)} />`}
     ${maintenanceNotice(maintenance)}`;
 }
 
@@ -135,9 +140,11 @@ function Member({ node, round, hasChecks }) {
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
   const explanation = useExplanation(node, round);
   const { advice = [], last_incident: incident } = explanation.data ?? {};
-  const needsAction = standingOf(node) !== "good" || node.presence === "down" || !node.queued;
+  // The explanation is more exact about a silent node, and the node's own cause is fresher.
+  const cause = node.cause?.kind === "silent" ? (explanation.data?.cause ?? node.cause) : node.cause;
+  const needsAction =
+    standingOf(node) !== "good" || node.presence === "down" || !node.queued || node.check?.outcome === "failed";
   const adviceCard = html`<${Advice} advice=${advice} />`;
-  const median = forecast.data?.uptime.find(({ period }) => period === "day")?.median_percent;
   const rounds = history.data
     ?.filter(({ round }) => round > node.joined_round)
     .map((round) => ({ ...round, standing: round.standing ?? node.standing }));
@@ -145,12 +152,13 @@ function Member({ node, round, hasChecks }) {
     All entries as CSV
   <//>`;
   return html`
-    <${Notices} node=${node} />
+    <${Notices} node=${node} cause=${cause} />
     ${incidentNotice(node.standing, incident, incident && explainButton(incident.round, "Show why"))}
     ${needsAction && adviceCard}
     <div class="stats">
       <${Stat} label="Standing" value=${badge(standingOf(node))} note=${count(node.strikes, "strike")} />
-      <${Stat} label="Uptime, last day" value=${percent(node.uptime_day_percent)} note="median ${percent(median)}" />
+      <${Stat} label="Up in counted rounds, last day" value=${percent(node.uptime_day_percent)}
+        note="${percent(node.served_day_percent)} of all rounds, with bans" />
       <${Stat} label="Balance today" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       ${node.paid_out > 0 && html`<${Stat} label="Paid out" value=${number(node.paid_out)} note="points in all payouts" />`}
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account && account.claimed - account.paid_out)} claimed in all" />
@@ -173,7 +181,7 @@ function Member({ node, round, hasChecks }) {
       <//>
       <${Card} title="Uptime">
         <${Loaded} from=${forecast}>
-          ${({ uptime }) => html`<${Table} rows=${uptime} columns=${uptimeColumns(node)} none="No round has been counted yet." />`}
+          ${({ uptime }) => html`<${Table} rows=${uptime} columns=${UPTIME_COLUMNS} essential=${Object.keys(UPTIME_COLUMNS)} none="No round has been counted yet." />`}
         <//>
         <${Facts} of=${{ "Risk of going down within 24 h": percent(node.down_24h_percent) }} />
       <//>

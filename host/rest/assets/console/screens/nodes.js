@@ -60,7 +60,8 @@ const COLUMNS = {
     value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
     cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
   },
-  uptime: field("Uptime, day", "uptime_day_percent", percent, "wide number"),
+  uptime: field("Up/counted", "uptime_day_percent", percent, "wide number"),
+  served: field("Up/all", "served_day_percent", percent, "wide number"),
   risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number optional"),
   rtt: field("Round trip", "rtt_us", roundTrip, "wide number"),
   version: field("Version", "software", (text) => text ?? NONE, "wide number"),
@@ -167,7 +168,8 @@ export default function Nodes({ query }) {
     <${Loaded} from=${list}>
       ${() =>
         rows.length > 0
-          ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />`
+          ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />
+            <p class="muted wide">Up/counted is the share of the last day's rounds without bans. Up/all counts bans too.</p>`
           : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
     <//>
   <//>`;
