@@ -98,7 +98,7 @@ use serde::Serialize;
 use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
-pub use staging::{DryRunView, RemovedView, StagedView};
+pub use staging::{DryRunView, RemovedView, StagedView, TrialView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{Alert, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
 pub use summary::{HeldMember, MemberCounts, MemberSummary};

@@ -1,7 +1,7 @@
 //! A super's checks of the members' services. The rules are in [`kernel::checks`].
 //!
 //! The main loop starts the checks of a round with its walk, and adds their results to its partial report. The `engine`
-//! carries them out on its own threads. A member can ask for a [`trial`]. [`health`] has the alerts.
+//! carries them out on its own threads. A member or an admin can ask for a [`trial`]. [`health`] has the alerts.
 //!
 //! Invariant: nothing here makes the main loop wait for a service or for a component.
 

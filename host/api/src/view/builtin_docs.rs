@@ -19,18 +19,25 @@ pub(super) struct KeyDocs {
     pub(super) key: &'static str,
     /// The value without the key, as JSON; `null` if there is none.
     pub(super) default: &'static str,
+    /// A valid value, as JSON; `null` if the default is example enough.
+    pub(super) example: &'static str,
     /// The unit, if the key does not name it.
     pub(super) unit: Option<Unit>,
     pub(super) meaning: &'static str,
 }
 
 const fn key(key: &'static str, default: &'static str, meaning: &'static str) -> KeyDocs {
-    KeyDocs { key, default, unit: None, meaning }
+    KeyDocs { key, default, example: "null", unit: None, meaning }
+}
+
+/// A key without a default. Its example tells forms the type.
+const fn optional(key: &'static str, example: &'static str, meaning: &'static str) -> KeyDocs {
+    KeyDocs { key, default: "null", example, unit: None, meaning }
 }
 
 /// A member can miss once per round, so a number of misses in a row is a duration.
 const fn misses(key: &'static str, default: &'static str, meaning: &'static str) -> KeyDocs {
-    KeyDocs { key, default, unit: Some(Unit::Rounds), meaning }
+    KeyDocs { key, default, example: "null", unit: Some(Unit::Rounds), meaning }
 }
 
 static ALL: [Docs; 6] = [
@@ -66,16 +73,16 @@ static ALL: [Docs; 6] = [
         summary: "Requests a page, or one of several files with known hashes, over HTTP or HTTPS.",
         keys: &[
             key("path", r#""/""#, "path and query of the page"),
-            key("contains", "null", "text that the first 64 KiB of the page must contain"),
-            key("statuses", "null", "list of the statuses that pass; without it, 200 to 299"),
+            optional("contains", r#""Debian""#, "text that the first 64 KiB of the page must contain"),
+            optional("statuses", "[200,204]", "list of the statuses that pass; without it, 200 to 299"),
             key("tls", "false", "whether to use HTTPS"),
-            key("method", "null", "GET, HEAD or POST; without it, POST if there is a body, otherwise GET"),
-            key("body", "null", "text to send"),
-            key("headers", "null", "table of further request headers"),
-            key("number", "null", "where the page has a number: `body`, or a JSON pointer"),
-            key("max_age", "null", "the number is a time of at most this age, such as `6h`"),
-            key("files", "null", "instead of a page: table of paths with the SHA-256 of their first 64 KiB"),
-            key("chain_id", "null", "the chain that a JSON-RPC node must follow; its height becomes the value"),
+            optional("method", r#""HEAD""#, "GET, HEAD or POST; without it, POST if there is a body, otherwise GET"),
+            optional("body", r#""ping""#, "text to send"),
+            optional("headers", r#"{"accept":"text/plain"}"#, "table of further request headers"),
+            optional("number", r#""/result""#, "where the page has a number: `body`, or a JSON pointer"),
+            optional("max_age", r#""6h""#, "the page, or its `number`, is a time of at most this age"),
+            optional("files", r#"{"/a.deb":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#, "instead of a page: table of paths with the SHA-256 of their first 64 KiB"),
+            optional("chain_id", "1", "the chain that a JSON-RPC node must follow; its height becomes the value"),
         ],
     },
     Docs {
@@ -83,8 +90,8 @@ static ALL: [Docs; 6] = [
         summary: "Connects over TCP or TLS, and optionally compares the beginning of the reply.",
         keys: &[
             key("tls", "false", "whether to use TLS; the certificate must be valid"),
-            key("send", r#""""#, "text to send after connecting"),
-            key("expect", r#""""#, "text with which the reply must begin"),
+            KeyDocs { example: r#""PING\r\n""#, ..key("send", r#""""#, "text to send after connecting") },
+            KeyDocs { example: r#""+PONG""#, ..key("expect", r#""""#, "text with which the reply must begin") },
         ],
     },
     Docs {

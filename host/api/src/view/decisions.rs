@@ -124,7 +124,7 @@ pub struct SettingsChanged {
 }
 
 /// The effects that a change of settings would have.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct SettingsPreview {
     /// The settings that would change, compared with the latest ones, which may be scheduled and not active yet.
     #[serde(default)]
@@ -132,6 +132,9 @@ pub struct SettingsPreview {
     pub diff: Vec<Difference>,
     /// Effects of the change on members; empty if there are none.
     pub warnings: Vec<Warning>,
+    /// Confirms that enforcing checks would make no member down; absent for any other change or result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

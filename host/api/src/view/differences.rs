@@ -216,6 +216,9 @@ pub struct ConfigKey {
     pub readable: Option<String>,
     /// The value without the key; null if there is none, or if it is not known.
     pub default: Value,
+    /// A valid value, for a key whose default does not show its form; otherwise absent.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub example: Value,
     /// `rounds`, `ms`, `minutes`, `days`, `bp`, `milli` or `bytes`; null if it is not known. A key of any policy can
     /// name its unit in its last word, as `ban_rounds` does.
     pub unit: Option<String>,
@@ -228,13 +231,14 @@ impl PolicyAbout {
     pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
         let config = Config::of(policy);
         let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
-        let view = |key: &str, default: &str| {
+        let view = |key: &str, default: &str, example: &str| {
             let default: Value = serde_json::from_str(default).unwrap_or_default();
             ConfigKey {
                 key: key.into(),
                 value: written.get(key).unwrap_or(&default).clone(),
                 readable: config.side(key, "", interval_ms).readable,
                 default,
+                example: serde_json::from_str(example).unwrap_or_default(),
                 unit: config.unit(key).map(|unit| unit.name().into()),
                 meaning: config.meaning(key).map(Into::into),
             }
@@ -243,8 +247,8 @@ impl PolicyAbout {
             summary: config.docs.map(|docs| docs.summary.into()),
             reasons: policy.description.reasons.iter().take(MAX_REASONS).cloned().collect(),
             keys: match config.docs {
-                Some(docs) => docs.keys.iter().map(|key| view(key.key, key.default)).collect(),
-                None => written.keys().map(|key| view(key, "null")).collect(),
+                Some(docs) => docs.keys.iter().map(|key| view(key.key, key.default, key.example)).collect(),
+                None => written.keys().map(|key| view(key, "null", "null")).collect(),
             },
         }
     }

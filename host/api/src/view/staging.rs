@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, Difference, PolicyAbout, ReplicaView, ShadowView};
+use super::{ApprovalsView, CheckView, Difference, PolicyAbout, ReplicaView, ShadowView};
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -78,4 +78,20 @@ pub struct DryRunView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
+    /// The result of `try_on`; absent without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<TrialView>,
+}
+
+/// One check of a member's service, which counts for nothing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct TrialView {
+    /// Public key of the member.
+    pub node: String,
+    /// Its display name; null if it has none.
+    pub name: Option<String>,
+    /// The endpoint with the check's transport, such as `http://192.0.2.7:80/debian`; null if there is none to dial.
+    pub url: Option<String>,
+    /// The result.
+    pub check: CheckView,
 }

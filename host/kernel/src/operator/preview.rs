@@ -128,14 +128,18 @@ impl Preview<'_> {
 
     /// Counts the members that are up and would not be under `enforce`, by their last checks.
     fn check_enforcement(&mut self) {
-        let queued = self.queued();
-        if self.next.check_mode() != CheckMode::Enforce || self.now.check_mode() == CheckMode::Enforce || queued == 0 {
+        let (queued, now, next) = (self.queued(), self.now.check_mode(), self.next.check_mode());
+        if next == now || next == CheckMode::Off {
             return;
         }
         let slot = &self.state.slot(Slot::Check).row;
         if slot.scheduled.map_or(slot.active, |next| next.policy).is_none() {
-            let text = "The slot `check` is empty, so no member would be up or paid. Stage a check first.";
-            return self.add("checks.mode", queued, text.into());
+            let loss = if next == CheckMode::Enforce { "up or paid" } else { "checked" };
+            let text = format!("The slot `check` is empty, so no member would be {loss}. Stage and activate a check first.");
+            return self.add("checks.mode", queued, text);
+        }
+        if next != CheckMode::Enforce {
+            return;
         }
         let count = |result: Option<Option<bool>>| {
             let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.has_passed) == result;
@@ -150,7 +154,8 @@ impl Preview<'_> {
         let parts: Vec<_> =
             parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| pluralize(&n, one, more)).collect();
         let hit = failed + undeclared + unchecked;
-        if hit == 0 {
+        let has_passed = count(Some(Some(true))) > 0;
+        if hit == 0 && has_passed {
             return;
         }
         let (verb, advice) = match (unchecked, self.state.check_mode()) {
@@ -158,8 +163,12 @@ impl Preview<'_> {
             (_, CheckMode::Off) => ("may", " Set `observe` first to see the results."),
             (_, CheckMode::Observe | CheckMode::Enforce) => ("may", ""),
         };
-        let text = format!("{hit} of {queued} members {verb} no longer be up: {}.{advice}", parts.join(", "));
-        self.add("checks.mode", hit, text);
+        let loss = match hit {
+            0 => String::new(),
+            _ => format!("{hit} of {queued} members {verb} no longer be up: {}.", parts.join(", ")),
+        };
+        let pay = if has_passed { "" } else { " Nobody is paid until a member passes." };
+        self.add("checks.mode", hit, format!("{loss}{pay}{advice}").trim_start().into());
     }
 
     fn check_versions(&mut self) {

@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
+use kernel::checks::CheckMode;
 use kernel::operator::preview::SettingEffect;
 use kernel::{Operation, Rejection, RoundId, SettingChange};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
@@ -87,8 +88,13 @@ pub async fn preview(
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
     let changes = setting_changes(&body)?;
     let preview = move |state: &Cluster| -> Result<SettingsPreview, Rejection> {
-        let diff = Difference::of_settings(&state.latest_settings(), &state.settings_with(&changes)?);
-        Ok(SettingsPreview { diff, warnings: setting_warnings(state, &changes)? })
+        let (now, next) = (state.latest_settings(), state.settings_with(&changes)?);
+        let warnings = setting_warnings(state, &changes)?;
+        let enforces = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
+        let note = (enforces && warnings.is_empty()).then(|| {
+            format!("0 of {} members would no longer be up: all that are up passed their last check.", state.queue.len())
+        });
+        Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
     };
     Ok(ChangeResponse(StatusCode::OK, app.read(app.await_linearizable().await?, preview).await?.body?))
 }

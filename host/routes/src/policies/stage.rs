@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::view::{
-    ApprovalsView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView, non_empty,
+    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView, TrialView, name_of, non_empty,
     replicas,
 };
 use axum::body::Body;
@@ -15,12 +15,13 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use config::builtin;
 use config::json::canonical;
-use kernel::Digest;
 use kernel::State as Cluster;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
 use kernel::base::plain::shortened;
 use kernel::base::text::decode;
+use kernel::checks::service::text_with_address;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, NodeId};
 use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
 use rest::capacity::blocking;
@@ -29,12 +30,14 @@ use rest::layers::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
+use supernode::checks::trial::TrialResult;
 use supernode::shadow;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{ChangeResponse, Freshness};
+use crate::short_ids::{Origin, find_node};
 
 /// Maximum bytes of a body: the largest component, the largest config with spaces and escaped characters, and the form
 /// around them.
@@ -65,6 +68,9 @@ pub struct StageQuery {
     /// Do not stage the policy: check it, and return `about` and `diff`. Unlike `dry_run`, this works in every slot.
     #[serde(default)]
     pub preview: bool,
+    /// Like `preview`, and also check the service of this member once: its key, the first digits or its name. The result
+    /// counts for nothing. Only in the slot `check`.
+    pub try_on: Option<String>,
 }
 
 /// Stages a component with a config as a candidate for the slot.
@@ -74,7 +80,7 @@ pub struct StageQuery {
 #[utoipa::path(post, path = STAGE_ROUTE, tag = "operator",
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), StageQuery),
     request_body(content = StageBody, content_type = "multipart/form-data"),
-    responses((status = 201, body = StagedView), (status = 200, description = "`dry_run` or `preview`: nothing was staged", body = DryRunView),
+    responses((status = 201, body = StagedView), (status = 200, description = "`dry_run`, `preview` or `try_on`: nothing was staged", body = DryRunView),
         (status = 422, description = "not_admitted: `findings` lists the errors and their fixes")))]
 pub async fn stage(
     by: OperatorAuth,
@@ -85,8 +91,8 @@ pub async fn stage(
 ) -> Result<Response, Problem> {
     let (component, config) = StageForm::read(request).await?.resolve(&app, slot).await?;
     let (bytes, config_digest) = (Arc::clone(&component), Digest::of(config.as_bytes()));
-    let answer = if query.dry_run || query.preview {
-        preview(&app, slot, component, config, query.dry_run)
+    let answer = if query.dry_run || query.preview || query.try_on.is_some() {
+        preview(&app, slot, component, config, &query)
             .await
             .map(|view| ChangeResponse(StatusCode::OK, view).into_response())
     } else {
@@ -144,11 +150,16 @@ async fn preview(
     slot: Slot,
     component: Arc<[u8]>,
     config: String,
-    simulates: bool,
+    query: &StageQuery,
 ) -> Result<DryRunView, Problem> {
-    if simulates {
+    if query.dry_run {
         require_round_slot(slot)?;
     }
+    let member = match &query.try_on {
+        Some(text) if slot == Slot::Check => Some(find_node(app, Origin::Query("try_on"), text).await?),
+        Some(_) => return Err(Problem::new(Code::BadQuery, "try_on: only a check can be tried on a node").hint("use dry_run=true")),
+        None => None,
+    };
     let part = &app.part;
     let (limits, at) =
         part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
@@ -166,10 +177,14 @@ async fn preview(
             approvals: ApprovalsView::of(&digest, state),
             about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, policy, state),
+            trial: None,
         }
     };
     let view = app.read(Freshness::LOCAL, describe).await?.body;
-    if !simulates {
+    if let Some(node) = member {
+        return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
+    }
+    if !query.dry_run {
         return Ok(view);
     }
     let (store, policies) = (Arc::clone(&part.store), part.policies.clone());
@@ -179,6 +194,18 @@ async fn preview(
     };
     let differences = app.capacity.dry_runs.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
     Ok(DryRunView { differences, ..view })
+}
+
+async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> Result<TrialView, Problem> {
+    let seat = app.part.policies.seat().ok_or_else(|| Problem::of(Code::NoLeader))?;
+    let tried = app.part.checks.try_candidate(node, check, config).await;
+    let TrialResult { url, result, resolved } =
+        tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
+    let own = app.part.node;
+    let (name, observer) = app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &own))).await?.body;
+    let mut check = CheckView::of(seat, observer, result, &check.description.reasons);
+    check.text = non_empty(&text_with_address(&check.text.unwrap_or_default(), resolved));
+    Ok(TrialView { node: node.to_string(), name, url, check })
 }
 
 /// The parts of the form.

@@ -1,7 +1,8 @@
-//! Checks one member's service on request, for `pingward doctor`. A trial changes nothing.
+//! Checks one member's service on request: for `pingward doctor`, or for an admin who tries a check. A trial changes nothing.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::checks::exchange::{Seed, Transport};
@@ -11,6 +12,7 @@ use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
 use kernel::policies::decide::Slot;
 use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
+use policy::Admitted;
 use probe::{Exchange, Prober};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -73,23 +75,59 @@ impl Trials {
         let Some((trial, endpoint, reasons)) = planned else {
             return Ok(pb::CheckServiceAnswer { mode, ..pb::CheckServiceAnswer::default() });
         };
-        let (url, result) = match endpoint {
-            Ok(endpoint) => (format!("{}://{endpoint}", trial.transport.name()), self.run(trial, endpoint).await),
-            Err(verdict) => (String::new(), Err(verdict)),
-        };
-        let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));
+        let TrialResult { url, result, resolved } = self.checker.run_trial(trial, endpoint).await;
         let mut line = check_line(self.name.clone(), result, &reasons);
         line.text = text_with_address(&line.text, resolved);
         let line = write_line(line);
-        Ok(pb::CheckServiceAnswer { mode, endpoint: url, result: Some(line), reason: result.verdict.reason.into() })
+        let (endpoint, reason) = (url.unwrap_or_default(), result.verdict.reason.into());
+        Ok(pb::CheckServiceAnswer { mode, endpoint, result: Some(line), reason })
+    }
+}
+
+/// The result of a trial.
+pub struct TrialResult {
+    /// The endpoint with the transport; `None` if there was nothing to dial.
+    pub url: Option<String>,
+    pub result: CheckResult,
+    /// The address that was tried, if the endpoint is a name.
+    pub resolved: Option<Ip>,
+}
+
+impl Checker {
+    /// Checks a member with a component that need not be staged, at the endpoint and with the filter of a round. `None`
+    /// if the node is no member, or the component no check.
+    pub async fn try_candidate(&self, node: NodeId, candidate: &Admitted, config: &str) -> Option<TrialResult> {
+        let parts = &self.inner.parts;
+        let source = parts.streams.read(|all| all.get(&node).map(|stream| stream.ip));
+        let (trial, endpoint) = parts.group.read(|state| {
+            let (profile, settings) = (&state.members.get(&node)?.profile, &state.meta.settings);
+            let policy = Arc::new(candidate.policy.with_limits(parts.policies.limits(settings.policy_limits())));
+            let trial = Trial {
+                transport: candidate.description.transport?,
+                component: Some(Component { policy, config: config.into() }),
+                timeout: Duration::from_millis(settings.check_timeout_ms()),
+            };
+            let declared = profile.service.as_ref().and_then(|service| service.declared.as_ref());
+            Some((trial, state.trial_endpoint(&node, declared, source.unwrap_or_else(|| profile.ip.into()))))
+        })?;
+        Some(self.run_trial(trial, endpoint).await)
     }
 
-    async fn run(&self, trial: Trial, endpoint: Endpoint) -> Result<(CheckResult, Option<Ip>), Verdict> {
-        let parts = &self.checker.inner.parts;
+    async fn run_trial(&self, trial: Trial, endpoint: Result<Endpoint, Verdict>) -> TrialResult {
+        let (url, result) = match endpoint {
+            Ok(endpoint) => (Some(format!("{}://{endpoint}", trial.transport.name())), self.dial(trial, endpoint).await),
+            Err(verdict) => (None, Err(verdict)),
+        };
+        let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));
+        TrialResult { url, result, resolved }
+    }
+
+    async fn dial(&self, trial: Trial, endpoint: Endpoint) -> Result<(CheckResult, Option<Ip>), Verdict> {
+        let parts = &self.inner.parts;
         if parts.group.stamp().off_ms.is_some() {
             return Err(HostReason::WrongClock.into());
         }
-        let work = trial.run(parts.engine.prober.clone(), self.checker.filter(), endpoint);
+        let work = trial.run(parts.engine.prober.clone(), self.filter(), endpoint);
         parts.engine.spawn(work).map_err(busy)?.await.map_err(busy)?
     }
 }

@@ -220,7 +220,9 @@ impl PolicyManager {
         let (new, effects) = self.inner.group.read(|state| {
             let mut changes = state.changed_file_settings(&file_settings);
             // Invalid settings have no effects. The cluster rejects them when they are proposed below.
-            let effects = state.preview_settings(&changes).unwrap_or_default();
+            let mut effects = state.preview_settings(&changes).unwrap_or_default();
+            // The file's check is staged after its settings. If it has none, an alert reports that.
+            effects.retain(|effect| effect.setting != "checks.mode" || state.active(Slot::Check).is_some());
             changes.retain(|change| {
                 let is_in_file = file_settings.iter().any(|setting| setting.key == change.key);
                 is_in_file && state.meta.settings.value(&change.key).as_ref() != Some(&change.value)

@@ -79,7 +79,10 @@ impl Set {
         let api = self.connection.operator_api()?;
         require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
-        let SettingsPreview { diff, warnings } = preview(&api, &body).await;
+        let SettingsPreview { diff, warnings, note: all_clear } = preview(&api, &body).await;
+        if let Some(text) = all_clear {
+            note(&format!("note: {}", field(&text)));
+        }
         for warning in &warnings {
             note(&format!("warning: {}: {}", field(&warning.setting), field(&warning.text)));
         }
@@ -113,7 +116,7 @@ async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
 /// have this route, and any other problem will also fail the change itself.
 async fn preview(api: &ApiClient, body: &SetBody) -> SettingsPreview {
     let answer = api.send(Method::POST, "/v1/settings/preview", body).await;
-    answer.and_then(|answer| decode(&answer)).unwrap_or(SettingsPreview { diff: Vec::new(), warnings: Vec::new() })
+    answer.and_then(|answer| decode(&answer)).unwrap_or_default()
 }
 
 fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {

@@ -177,7 +177,8 @@ fn the_preview_counts_the_members_that_enforce_would_hit() {
     assert_eq!(preview(&world), Some((3, text.into())));
     let mut unchecked = World::with_checks("off", "A");
     unchecked.settle(&SimulatedRound::default());
-    assert!(preview(&unchecked).unwrap().1.ends_with("Set `observe` first to see the results."));
+    let ending = "Nobody is paid until a member passes. Set `observe` first to see the results.";
+    assert!(preview(&unchecked).unwrap().1.ends_with(ending));
 }
 
 #[test]

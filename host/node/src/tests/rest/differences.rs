@@ -123,6 +123,7 @@ async fn builtin_components_have_the_documented_keys_and_defaults() {
         let defaults =
             keys.iter().filter(|key| !key["default"].is_null()).map(|key| (name(key), key["default"].clone()));
         assert_eq!(preview(Value::Object(defaults.collect())).await.ok()["about"], about, "{}", builtin.name);
+        assert!(keys.iter().all(|key| !key["default"].is_null() || !key["example"].is_null()), "a form needs the type");
         let known: Vec<String> = keys.iter().map(|key| format!("`{}`", name(key))).collect();
         let refusal = preview(json!({ "no_such_key_at_all": 1 })).await.json();
         let (_, listed) = refusal["detail"].as_str().unwrap().split_once("it knows ").unwrap();
