@@ -56,7 +56,6 @@ fn console_shows_and_changes_a_running_demo() {
     policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
     setting_is_changed(&mut tab, &api);
     checks::a_broken_service_is_shown_everywhere(&mut tab, &api, &mut demo);
-    checks::mode_is_changed(&mut tab, &api);
     checks::endpoint_is_approved_and_withdrawn(&mut tab, &api, &mut demo);
     checks::a_wrong_check_is_rolled_back(&mut tab, &api);
     proof_is_checked(&mut tab, &api, folder.path());
@@ -129,7 +128,7 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
 
     tab.click("button", "Stage…");
     tab.click("dialog button", "Edit as JSON");
-    tab.fill("[name=config]", r#"{"points_per_round": 25}"#);
+    tab.fill("textarea", r#"{"points_per_round": 25}"#);
     tab.click("dialog button", "Preview");
     tab.see(".preview td", "follower-1");
     tab.click("dialog button", "Stage");
@@ -237,9 +236,6 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.see(".notice", "No follower has joined yet");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let _follower = start_after_a_failing_health_command(&mut tab, &follower);
-    tab.open(&site.api, "policies");
-    tab.see(".slots", "Signing");
-    tab.wait_for("!/Pool|Check/.test(document.querySelector('#app').textContent)");
     tab.open(&site.api, "nodes");
     tab.see(ROW, "follower-1");
     tab.wait_for("!document.querySelector('.reason')");

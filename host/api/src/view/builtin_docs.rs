@@ -81,7 +81,11 @@ static ALL: [Docs; 6] = [
             optional("headers", r#"{"accept":"text/plain"}"#, "table of further request headers"),
             optional("number", r#""/result""#, "where the page has a number: `body`, or a JSON pointer"),
             optional("max_age", r#""6h""#, "the page, or its `number`, is a time of at most this age"),
-            optional("files", r#"{"/a.deb":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#, "instead of a page: table of paths with the SHA-256 of their first 64 KiB"),
+            optional(
+                "files",
+                r#"{"/a.deb":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#,
+                "instead of a page: table of paths with the SHA-256 of their first 64 KiB",
+            ),
             optional("chain_id", "1", "the chain that a JSON-RPC node must follow; its height becomes the value"),
         ],
     },

@@ -135,7 +135,8 @@ impl Preview<'_> {
         let slot = &self.state.slot(Slot::Check).row;
         if slot.scheduled.map_or(slot.active, |next| next.policy).is_none() {
             let loss = if next == CheckMode::Enforce { "up or paid" } else { "checked" };
-            let text = format!("The slot `check` is empty, so no member would be {loss}. Stage and activate a check first.");
+            let text =
+                format!("The slot `check` is empty, so no member would be {loss}. Stage and activate a check first.");
             return self.add("checks.mode", queued, text);
         }
         if next != CheckMode::Enforce {

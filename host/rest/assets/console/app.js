@@ -11,18 +11,17 @@ import { Loaded, Notice, Page } from "./parts/basics.js";
 import { Shell } from "./parts/shell.js";
 
 // `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
-// A section with `isListed` is in the navigation only if that function accepts the node's status and the session.
+// A section with `isListed` is in the navigation only if that function accepts the session.
 // `parts/navigation.js` describes `group` and `bar`.
 const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
-const hasChecks = (status) => status?.service_checks;
-const isSignedIn = (_, who) => who?.role;
+const isSignedIn = (who) => who?.role;
 const group = (name, sections) => sections.map((section) => ({ ...section, group: name }));
 const SECTIONS = {
   super: [
     ...group("Watch", [
       { path: "", title: "Network", screen: "network", bar: "always" },
       { path: "nodes", title: "Nodes", screen: "nodes", detail: "node", bar: "always" },
-      { path: "pool", title: "Pool", screen: "pool", bar: "wide", isListed: hasChecks },
+      { path: "pool", title: "Pool", screen: "pool", bar: "wide" },
       { path: "supers", title: "Supers", screen: "group" },
       RECORDS,
     ]),

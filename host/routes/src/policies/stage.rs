@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::view::{
-    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView, TrialView, name_of, non_empty,
-    replicas,
+    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView,
+    TrialView, name_of, non_empty, replicas,
 };
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Multipart, Request, State};
@@ -157,7 +157,11 @@ async fn preview(
     }
     let member = match &query.try_on {
         Some(text) if slot == Slot::Check => Some(find_node(app, Origin::Query("try_on"), text).await?),
-        Some(_) => return Err(Problem::new(Code::BadQuery, "try_on: only a check can be tried on a node").hint("use dry_run=true")),
+        Some(_) => {
+            return Err(
+                Problem::new(Code::BadQuery, "try_on: only a check can be tried on a node").hint("use dry_run=true")
+            );
+        }
         None => None,
     };
     let part = &app.part;
@@ -202,7 +206,8 @@ async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> R
     let TrialResult { url, result, resolved } =
         tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
     let own = app.part.node;
-    let (name, observer) = app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &own))).await?.body;
+    let (name, observer) =
+        app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &own))).await?.body;
     let mut check = CheckView::of(seat, observer, result, &check.description.reasons);
     check.text = non_empty(&text_with_address(&check.text.unwrap_or_default(), resolved));
     Ok(TrialView { node: node.to_string(), name, url, check })

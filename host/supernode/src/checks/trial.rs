@@ -115,7 +115,9 @@ impl Checker {
 
     async fn run_trial(&self, trial: Trial, endpoint: Result<Endpoint, Verdict>) -> TrialResult {
         let (url, result) = match endpoint {
-            Ok(endpoint) => (Some(format!("{}://{endpoint}", trial.transport.name())), self.dial(trial, endpoint).await),
+            Ok(endpoint) => {
+                (Some(format!("{}://{endpoint}", trial.transport.name())), self.dial(trial, endpoint).await)
+            }
             Err(verdict) => (None, Err(verdict)),
         };
         let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));

@@ -113,7 +113,7 @@ fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
     for (token, on_node, on_invitations, is_admin) in [
         (&network.auditor, "", "", false),
         (&network.operator, "Ban…,Expel…", invitations, false),
-        (&network.admin, "Ban…,Expel…", invitations, true),
+        (&network.admin, "Ban…,Expel…,Approve an endpoint…", invitations, true),
     ] {
         switch_to(tab, token);
         tab.open(&network.site.api, &format!("nodes/{key}"));

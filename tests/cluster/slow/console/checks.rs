@@ -1,11 +1,64 @@
-//! The screens of service checks. The operator is signed in, and the demo's three mirrors are fresh.
+//! The screens of service checks. In the steps on the demo, the operator is signed in, and the three mirrors are fresh.
 
-use cluster::kit::{Process, get, until};
+use std::net::Ipv4Addr;
+
+use cluster::kit::{Process, Site, WebServer, get, start_super, until, wait_until_paid};
 
 use super::tab::Tab;
-use super::{MARKUP, ROW, api_of, node_field};
+use super::{MARKUP, ROW, admin_token, api_of, node_field};
 
 const STALE: &str = "3 days behind, limit 6 h";
+
+#[test]
+fn a_new_cluster_gets_an_enforced_check_by_clicks() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "[checks]\ntimeout_ms = 250\nallow_networks = ['127.0.0.1']\n");
+    let _followers = [("fresh", "synced"), ("empty", "")].map(|(name, page)| {
+        let port = WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", page).address.port();
+        let follower = Site::of_follower(folder.path(), name, &site);
+        follower.add_config(&format!("[service]\nport = {port}\n"));
+        let process = follower.start();
+        wait_until_paid(&site.api, name);
+        process
+    });
+    tab.open(&site.api, "settings?q=checks.mode");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+    tab.see(".setting a", "Choose a check first");
+    tab.wait_for("!document.querySelector('.setting button')");
+    tab.click("header nav a", "Pool");
+    tab.click(".notice a", "Set up checks");
+
+    tab.click(".steps button", "Choose…");
+    tab.choose("[name=source]", "check-ntp");
+    tab.see(".config-key", "max_offset");
+    tab.choose("[name=source]", "check-http");
+    tab.fill("[name='config.contains']", "synced");
+    tab.click("dialog button", "Preview");
+    for (node, result) in [("fresh", "fresh passed"), ("empty", "The body lacks")] {
+        tab.fill("[list=trial-nodes]", node);
+        // On a loaded machine, a trial can time out.
+        until(result, || {
+            tab.click(".preview button", "Try");
+            tab.see(".preview .notice", node);
+            let shown = tab.0.evaluate("document.querySelector('.preview .notice').textContent").unwrap();
+            shown.as_str()?.contains(result).then_some(())
+        });
+    }
+    assert!(get(&site.api, "/v1/policies")["slots"]["check"].is_null(), "a trial stages nothing");
+    tab.click("dialog button", "Stage");
+    tab.click("dialog button", "Activate…");
+    tab.confirm("It becomes active", "test the mirrors");
+
+    tab.click(".steps button", "Observe…");
+    tab.confirm("checks.mode: off → observe", "look first");
+    tab.see(".steps", "1 passed, 1 failed");
+    tab.click(".steps button", "Enforce…");
+    tab.confirm("1 of 2 members would no longer be up: 1 failed its last check", "pay for service");
+    tab.see("h2", "Checks are enforced");
+    tab.assert_no_problems(&[]);
+}
 
 pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut Process) {
     tab.open(api, "");
@@ -34,22 +87,6 @@ pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut
     tab.assert_no_problems(&[]);
 }
 
-/// The preview of `enforce` counts the broken mirror.
-pub fn mode_is_changed(tab: &mut Tab, api: &str) {
-    tab.open(api, "settings?q=checks.mode");
-    tab.see(".setting", "default off");
-    let choose = |tab: &mut Tab, mode: &str, preview: &str| {
-        tab.click("button", "Change…");
-        tab.wait_for(&format!("(document.querySelector('dialog select').value = '{mode}', true)"));
-        tab.click("dialog button", "Preview");
-        tab.confirm(preview, "a trial");
-        tab.see(".setting strong", mode);
-    };
-    choose(tab, "observe", "checks.mode: enforce → observe");
-    until("all followers to be up", || (get(api, "/v1/rounds?limit=1")["rounds"][0]["up"] == 3).then_some(()));
-    choose(tab, "enforce", "1 of 3 members would no longer be up");
-}
-
 pub fn endpoint_is_approved_and_withdrawn(tab: &mut Tab, api: &str, demo: &mut Process) {
     demo.type_line("repair follower-3");
     let declared = node_field(api, "follower-3", "endpoint");
@@ -68,9 +105,8 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.open(api, "policies/check");
     tab.see(".facts", "TransportHTTP");
     tab.click("button", "Stage…");
-    tab.fill("[name=config]", &format!(r#"{{"contains": "{MARKUP}"}}"#));
+    tab.fill("[name='config.contains']", MARKUP);
     tab.click("dialog button", "Preview");
-    tab.see(".preview", "A check has no dry run");
     tab.see(".preview .changed-values", MARKUP);
     tab.click("dialog button", "Stage");
     tab.close_dialog();

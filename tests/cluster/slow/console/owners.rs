@@ -235,6 +235,7 @@ fn bans_become_more_lenient(tab: &mut Tab, api: &str, folder: &Path) {
     std::fs::write(&file, "").unwrap();
     tab.open(api, "policies/ban");
     tab.click("button", "Stage…");
+    tab.choose("[name=source]", "(file)");
     tab.choose_file("[name=file]", &file);
     tab.wait_for("document.querySelector('textarea').value === '{}'");
     tab.click("dialog button", "Cancel");

@@ -233,7 +233,8 @@ async fn nothing_about_checks_enters_the_log_before_all_supers_can_read_it() {
 #[tokio::test]
 async fn the_mode_is_a_word_and_its_preview_counts_the_members_that_it_would_hit() {
     let mut rig = Rig::with_services("observe", RigOptions::default()).await;
-    let harmless = rig.operate("POST", "/v1/settings/preview", &json!({ "settings": { "checks.mode": "enforce" } })).await;
+    let harmless =
+        rig.operate("POST", "/v1/settings/preview", &json!({ "settings": { "checks.mode": "enforce" } })).await;
     assert!(harmless.json()["note"].as_str().unwrap().starts_with("0 of 6 members"), "{}", harmless.text);
     rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
     assert_eq!(rig.read("/v1/settings").await["settings"]["checks.mode"], "observe");

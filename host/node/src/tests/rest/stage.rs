@@ -158,7 +158,10 @@ async fn a_check_is_staged_activated_and_rolled_back_but_cannot_be_simulated() {
         assert!(answer.code() == "not_replayable" && answer.text.contains("`observe`"), "{}", answer.text);
     }
     let trial = upload(&rig, "/v1/policies/check?try_on=follower-1", &parts).await.ok()["trial"].take();
-    assert_eq!(json!([trial["name"], trial["url"], trial["check"]["reason"]]), json!(["follower-1", null, "no_service"]));
+    assert_eq!(
+        json!([trial["name"], trial["url"], trial["check"]["reason"]]),
+        json!(["follower-1", null, "no_service"])
+    );
     assert_eq!(upload(&rig, "/v1/policies/check?try_on=nobody", &parts).await.code(), "unknown_node");
     assert_eq!(upload(&rig, "/v1/policies/ban?try_on=follower-1", &parts).await.code(), "bad_query");
     assert_eq!(rig.operate("POST", "/v1/policies/check/activate", &digest).await.status, StatusCode::ACCEPTED);

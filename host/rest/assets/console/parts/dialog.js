@@ -29,10 +29,10 @@ const ActionButton = ({ action, style }) =>
 /**
  * A button that opens the dialog of an action, which has:
  *
- * - `label` for the button and `title` for the dialog;
+ * - `label` for the button, `title` for the dialog, and `confirmLabel` if the last button needs another one;
  * - `needs`, the lowest role that sees the button;
  * - optional `fields`, whose values go to `preview`;
- * - `preview(values)`, which changes nothing and returns `{ effect, apply }`;
+ * - `preview(values)`, which changes nothing and returns `{ effect, apply }`, which can also have `isHarmful`;
  * - the optional flags `isHarmful` and `hasNoReason`, and an optional `reason` with another `label` and `maxLength`.
  *
  * `apply(reason, key)` makes the change that `effect` shows. It returns a sentence about the result, or `{ text, more }`
@@ -78,7 +78,7 @@ function Steps({ action }) {
     </div>
     ${
       plan &&
-      html`<${Form} submit=${confirm} cancel=${close} label=${action.label} style=${action.isHarmful ? "danger" : "primary"}>
+      html`<${Form} submit=${confirm} cancel=${close} label=${action.confirmLabel ?? action.label} style=${action.isHarmful || plan.isHarmful ? "danger" : "primary"}>
       <div class="preview" role="region" aria-label="Preview" tabindex="0">${plan.effect}</div>
       ${!action.hasNoReason && html`<${ReasonField} label=${reasonLabel} maxLength=${REASON_LENGTH} ...${action.reason} />`}
       ${action.fields && html`<button type="button" class="link" onClick=${() => setPlan(null)}>Edit the input</button>`}

@@ -23,6 +23,8 @@ export function Form({ submit, cancel, label, style = "primary", submitsAtOnce, 
     form.current.querySelector("input, select, textarea, button").focus();
     if (submitsAtOnce) onSubmit();
   }, []);
+  // Enter can submit a long form while its end is out of view.
+  useLayoutEffect(() => void (error && form.current.lastElementChild.scrollIntoView({ block: "nearest" })), [error]);
   return html`<form ref=${form} onSubmit=${onSubmit}>
     ${children}
     <${Failure} error=${error} />

@@ -7,9 +7,10 @@ import { useOnce } from "../lib/resource.js";
 import { approveCommand, isApproved } from "./approvals.js";
 import { Loaded, withCode } from "./basics.js";
 import { ChangedValues, confirmChanges } from "./changed-values.js";
+import { CheckTrial } from "./check-trial.js";
 import { actionButton } from "./dialog.js";
 import { Differences } from "./differences.js";
-import { PolicyFields, Reasons } from "./policy-config.js";
+import { ACTIVE, PolicyFields, Reasons } from "./policy-config.js";
 import { Table } from "./table.js";
 
 const MAX_COMPONENT_BYTES = 4 << 20;
@@ -29,31 +30,33 @@ const EMPTY_SLOT = {
 /** A slot of `/v1/policies`, which leaves out the slot `check` while it is empty. */
 export const slotOf = (policies, slot) => policies.slots[slot] ?? EMPTY_SLOT;
 
-/** What the slots that decide no rounds show instead of a dry run. */
-const WITHOUT_DRY_RUN = {
-  signing:
-    "A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.",
-  check:
-    "A check has no dry run, because replies are not stored. `pingward check URL` tries it on one service. " +
-    "While `checks.mode` is `observe`, it runs on all nodes without making any of them down.",
-};
+const SIGNING_DRY_RUN = html`<p>
+  ${withCode("A signing policy judges new records only. `pingward policy stage signing FILE --dry-run` tries it on stored ones.")}
+</p>`;
 
-export const decidesRounds = (slot) => !Object.hasOwn(WITHOUT_DRY_RUN, slot);
+export const decidesRounds = (slot) => slot === "ban" || slot === "reward";
 
 const download = async (policy) => (await request(`v1/history/components/${policy.component}`)).blob();
 
+/** `component` is a file, or the name of a built-in one. */
 async function upload(path, component, config) {
   const body = new FormData();
-  body.set("component", component);
+  body.set(typeof component === "string" ? "builtin" : "component", component);
   body.set("config", config);
   return (await request(path, { method: "POST", body, timeoutMs: COMPILE_TIMEOUT_MS })).json();
 }
 
 const dryRun = (slot, component, config) => upload(`v1/policies/${slot}?dry_run=true`, component, config);
 const describe = (slot, component, config) => upload(`v1/policies/${slot}?preview=true`, component, config);
-const withoutDryRun = (slot) => html`<p>${withCode(WITHOUT_DRY_RUN[slot])}</p>`;
 const dryRunReport = ({ differences }) => html`<${Differences} report=${differences} />
   <p class="muted">${withCode("For a longer past, run `pingward policy backtest`.")}</p>`;
+
+/** The trial comes first, so that its result is in view. */
+function checkPreview(diff, readComponent, config) {
+  const run = async (node) =>
+    upload(`v1/policies/check?try_on=${encodeURIComponent(node)}`, await readComponent(), config);
+  return html`<${CheckTrial} run=${run} /><${ChangedValues} diff=${diff} none=${NO_CHANGE} isBrief />`;
+}
 
 /** Runs beside the confirmation, so that a slow or failed dry run never blocks an urgent change. */
 function DryRun({ slot, policy }) {
@@ -62,9 +65,11 @@ function DryRun({ slot, policy }) {
 }
 
 /** What changes if a stored policy replaces the active one. */
-const Switch = ({ slot, policy }) => html`
-  <${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
-  ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : withoutDryRun(slot)}`;
+function Switch({ slot, policy }) {
+  if (slot === "check") return checkPreview(policy.diff, () => download(policy), JSON.stringify(policy.config));
+  return html`<${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
+    ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : SIGNING_DRY_RUN}`;
+}
 
 /**
  * Reads a slot for a preview. With the result of `readTag`, a change fails if the slot has other policies by then.
@@ -100,21 +105,23 @@ export const stage = (slot, active) => ({
   title: `Stage a ${slot} policy`,
   needs: "admin",
   hasNoReason: true,
-  fields: html`<${PolicyFields} active=${active} />`,
-  async preview({ file, config: text }) {
-    if (file.size > MAX_COMPONENT_BYTES) {
+  fields: html`<${PolicyFields} slot=${slot} active=${active} describe=${(name) => describe(slot, name, "{}")} />`,
+  async preview({ source, file, config: text }) {
+    if (file?.size > MAX_COMPONENT_BYTES) {
       throw new Problem({
         detail: `${file.name} is larger than 4 MiB`,
         hint: "Choose the output of `pingward policy build`.",
       });
     }
     // The super might have another active policy by the confirmation, so the component is sent along.
-    const [component, config] = [file.name ? file : await download(active), checkJson(text.trim() || "{}")];
+    const config = checkJson(text.trim() || "{}");
+    const component = file ?? (source === ACTIVE ? await download(active) : source);
     const trial = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config);
+    const changes = html`<${ChangedValues} diff=${trial.diff} none=${NO_CHANGE} />
+      ${decidesRounds(slot) ? dryRunReport(trial) : SIGNING_DRY_RUN}`;
     return {
-      effect: html`<${ChangedValues} diff=${trial.diff} none=${NO_CHANGE} />
-        <p>Staging affects no node: each super only compiles and tests the policy.</p>
-        ${decidesRounds(slot) ? dryRunReport(trial) : withoutDryRun(slot)}
+      effect: html`<p>Staging affects no node: each super only compiles and tests the policy.</p>
+        ${slot === "check" ? checkPreview(trial.diff, () => component, config) : changes}
         <${Reasons} reasons=${trial.about.reasons} />`,
       async apply() {
         const staged = await upload(`v1/policies/${slot}`, component, config);
@@ -146,7 +153,7 @@ export const activate = (slot, candidate) => ({
     const policy = stored.find((one) => one?.digest === candidate.digest);
     if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
     return {
-      effect: html`<p>It replaces ${policyName(view.active)} for all nodes, after the notice period.</p>
+      effect: html`<p>${view.active ? `It replaces ${policyName(view.active)}` : "It becomes active"} for all nodes, after the notice period.</p>
         <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
         const from = await send(
@@ -186,7 +193,8 @@ export const rollBack = (slot) => ({
     }
     return {
       effect: !previous
-        ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${policyName(active)} stays active.</p>`
+        ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>
+            ${slot === "check" && !active && html`<p>While checks are enforced, nobody is paid without a check.</p>`}`
         : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.</p>
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
             <${Switch} slot=${slot} policy=${previous} />`,

@@ -2,7 +2,8 @@
 
 import { html, useState } from "../vendor/preact.js";
 import { NONE, capitalize } from "../lib/format.js";
-import { Notice, withCode } from "./basics.js";
+import { useOnce } from "../lib/resource.js";
+import { Loaded, Notice, withCode } from "./basics.js";
 import { Table } from "./table.js";
 
 const show = (value) => (value == null ? NONE : JSON.stringify(value));
@@ -27,62 +28,114 @@ export const Reasons = ({ reasons }) =>
   reasons.length > 0 &&
   html`<details><summary>The reasons that it can give</summary><ul>${reasons.map((text) => html`<li>${text}</li>`)}</ul></details>`;
 
-const format = (config) => JSON.stringify(config, null, 2);
-/** The default tells the type of a key, and so which field it needs. */
-const hasField = (key) => ["number", "boolean"].includes(typeof key.default);
+/** The values of the field `source` that name no built-in component. */
+export const ACTIVE = "(active)";
+const FILE = "(file)";
+const BUILTINS = {
+  reward: { "reward-flat": "the same points for every node" },
+  ban: { "ban-strikes": "strikes in a row" },
+  signing: { "sign-basic": "a limit on the size" },
+  check: { "check-http": "a web server or mirror", "check-tcp": "any TCP service", "check-ntp": "a time server" },
+};
+/** The keys that few need. They are folded until the config has them. */
+const RARE_KEYS = { "check-http": ["statuses", "method", "body", "headers", "number", "files", "chain_id"] };
 
-function KeyField({ about, onChange }) {
-  const { key, value, readable, meaning } = about;
-  const name = `config.${key}`;
+const format = (config) => JSON.stringify(config, null, 2);
+/** A field has one line, and many protocols need line ends. */
+const ESCAPES = { "\r": "\\r", "\n": "\\n", "\\": "\\\\" };
+const write = (value) =>
+  typeof value === "string" ? value.replace(/[\r\n\\]/g, (sign) => ESCAPES[sign]) : JSON.stringify(value);
+
+function read(text, type) {
+  if (text === "") return undefined;
+  if (type === "string") return text.replace(/\\[rn\\]/g, (escape) => JSON.parse(`"${escape}"`));
+  if (type === "number") return Number(text);
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The component rejects the text, and says which form the key needs.
+    return text;
+  }
+}
+
+function KeyField({ about, value, isActive, onChange }) {
+  const { key, readable, meaning, example } = about;
+  const [name, type] = [`config.${key}`, typeof (about.default ?? example)];
   const input =
-    typeof about.default === "boolean"
+    type === "boolean"
       ? html`<select name=${name} onChange=${({ target }) => onChange(target.value === "true")}>
-        ${[true, false].map((is) => html`<option defaultSelected=${is === value}>${String(is)}</option>`)}
+        ${[true, false].map((is) => html`<option defaultSelected=${is === (value ?? about.default)}>${String(is)}</option>`)}
       </select>`
-      : html`<input name=${name} type="number" defaultValue=${value} placeholder=${about.default}
-        onInput=${({ target }) => onChange(target.value === "" ? undefined : Number(target.value))} />`;
+      : html`<input name=${name} type=${type === "number" ? "number" : "text"} defaultValue=${value == null ? "" : write(value)}
+        placeholder=${example === undefined ? write(about.default) : `e.g. ${write(example)}`}
+        autocapitalize="off" autocomplete="off" spellcheck=${false} onInput=${({ target }) => onChange(read(target.value, type))} />`;
+  const now = isActive && type === "number" && about.default !== null;
   return html`<label class="config-key">
     <span>
       <span class="mono">${key}</span>
-      <small class="muted">${withCode(capitalize(meaning))}. Now ${show(value)}${readable && ` (${readable})`}, default ${show(about.default)}.</small>
+      <small class="muted">
+        ${withCode(capitalize(meaning))}.${now && ` Now ${about.value}${readable ? ` (${readable})` : ""}, default ${about.default}.`}
+      </small>
     </span>
     ${input}
   </label>`;
 }
 
-/** The fields `file` and `config`. Without a file, they change the config of the `active` policy. */
-export function PolicyFields({ active }) {
-  const [hasFile, setHasFile] = useState(false);
-  const [text, setText] = useState(format(active?.config ?? {}));
-  const keys = (!hasFile && active?.about.keys) || [];
+/** Edits `text`, the config as JSON. Only built-in components have a `summary`, and a field for each key. */
+function ConfigEditor({ name, about: { summary, keys }, isActive, text, setText }) {
   const [wantsJson, setWantsJson] = useState(false);
-  const isJson = wantsJson || keys.length === 0 || !keys.every(hasField);
-  const name = active?.name ?? "the active policy";
-  // Another component would reject the keys of this one.
-  function onFile({ target }) {
-    const isChosen = target.files.length > 0;
-    setHasFile(isChosen);
-    setText(format((!isChosen && active?.config) || {}));
+  // The fields show their own input, so they must not follow the text.
+  const [config] = useState(() => (summary ? JSON.parse(text) : {}));
+  const intro = summary && html`<p>${summary}</p>`;
+  if (wantsJson || !summary) {
+    return html`${intro}
+      <label>Config, as JSON<textarea rows="6" spellcheck=${false} value=${text} onInput=${({ target }) => setText(target.value)} /></label>
+      ${summary && html`<details><summary>What the keys mean</summary><${ConfigKeys} keys=${keys} /></details>`}`;
   }
-  const field = (about) => html`<${KeyField} key=${about.key} about=${about}
+  const field = (about) => html`<${KeyField} key=${about.key} about=${about} value=${config[about.key]} isActive=${isActive}
     onChange=${(value) => setText((text) => format({ ...JSON.parse(text), [about.key]: value }))} />`;
-  const editor = isJson
-    ? html`<label>Config, as JSON<textarea name="config" rows="6" spellcheck=${false} value=${text} onInput=${({ target }) => setText(target.value)} /></label>
-      ${keys.some((key) => key.meaning) && html`<details><summary>What the keys mean</summary><${ConfigKeys} keys=${keys} /></details>`}`
-    : html`${keys.map(field)}<input type="hidden" name="config" value=${text} />
-      <button type="button" class="link" onClick=${() => setWantsJson(true)}>Edit as JSON</button>`;
-  const file = html`<label key="file">
-    ${active ? `Another component, instead of ${name}` : "Component"}
-    <input name="file" type="file" accept=".wasm" required=${!active} onChange=${onFile} />
-  </label>`;
+  const rare = keys.filter(({ key }) => RARE_KEYS[name]?.includes(key) && !(key in config));
+  return html`${intro}${keys.filter((key) => !rare.includes(key)).map(field)}
+    ${rare.length > 0 && html`<details><summary>More keys</summary><div class="stack">${rare.map(field)}</div></details>`}
+    <button type="button" class="link" onClick=${() => setWantsJson(true)}>Edit as JSON</button>`;
+}
+
+function SourceFields({ source, active, describe }) {
+  // Another component would reject the keys of the active one. A built-in one of the same name is its new version.
+  const [text, setText] = useState(format(source === ACTIVE || source === active?.name ? active.config : {}));
+  const about = useOnce(async () => {
+    if (source === FILE) return {};
+    return (source === ACTIVE ? active : await describe(source)).about;
+  });
   return html`
-    ${!hasFile && active?.about.summary && html`<p><strong>${name}</strong>: ${active.about.summary}</p>`}
-    ${editor}${file}
+    ${source === FILE && html`<label>File<input name="file" type="file" accept=".wasm" required /></label>`}
+    <input type="hidden" name="config" value=${text} />
+    <${Loaded} from=${about}>
+      ${(about) => html`<${ConfigEditor} name=${source === ACTIVE ? active.name : source} about=${about} isActive=${source === ACTIVE} text=${text} setText=${setText} />`}
+    <//>
     ${
-      hasFile &&
+      source === FILE &&
       active &&
-      html`<${Notice} tone="info" title="The new component starts with an empty config" hint="If it is a new version of ${name}, it may accept the same keys.">
+      html`<${Notice} tone="info" title="The new component starts with an empty config" hint="A new version of the active one may accept the same keys.">
       <button type="button" onClick=${() => setText(format(active.config))}>Use the active config</button>
     <//>`
     }`;
+}
+
+/** The fields `source`, `config` and, for that source, `file`. `describe(name)` returns the preview of a built-in component. */
+export function PolicyFields({ slot, active, describe }) {
+  const builtins = Object.entries(BUILTINS[slot]).filter(([name]) => name !== active?.name || !active.about.summary);
+  const sources = [
+    ...(active ? [[ACTIVE, `${active.name ?? "Unnamed"} (active)`]] : []),
+    ...builtins.map(([name, use]) => [name, `${name}: ${use}`]),
+    [FILE, "Your own .wasm file"],
+  ];
+  const [source, setSource] = useState(sources[0][0]);
+  return html`<label>
+      Component
+      <select name="source" value=${source} onChange=${({ target }) => setSource(target.value)}>
+        ${sources.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
+      </select>
+    </label>
+    <${SourceFields} key=${source} source=${source} active=${active} describe=${describe} />`;
 }

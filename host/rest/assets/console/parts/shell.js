@@ -50,7 +50,7 @@ export function Shell({ role, name, sections, current, children }) {
       <${Staleness} ...${node} />${children}`;
   const isListed = (section) =>
     section === current ||
-    (isOwnOnly(who) ? section.path === "my-nodes" : !section.isListed || section.isListed(node.data, who));
+    (isOwnOnly(who) ? section.path === "my-nodes" : !section.isListed || section.isListed(who));
   return html`
     <header>
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>

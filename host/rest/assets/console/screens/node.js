@@ -106,7 +106,7 @@ function Objections({ node }) {
   return all.length > 0 && html`<${Card} title="Objections">${objectionList(all)}<//>`;
 }
 
-function Service({ node }) {
+function Service({ node, hasChecks }) {
   const actions = [
     !node.expelled && actionButton(approveEndpoint(node)),
     node.endpoint_approved && actionButton(withdrawEndpoint(node)),
@@ -120,9 +120,10 @@ function Service({ node }) {
     "In the pool": node.in_pool ? html`<a href="#/pool?q=${short(node.node)}">yes</a>` : "no",
   };
   const unchecked = node.queued ? "This super has no result yet." : "It is not checked while it is not pinged.";
+  const none = hasChecks ? empty(unchecked) : html`<p class="muted"><a href="#/policies/check">Checks</a> are off, so no super tests its service.</p>`;
   return html`<${Card} title="Service" actions=${actions}>
-    <${Facts} of=${facts} />
-    ${node.checks ? html`<${CheckTable} checks=${node.checks} />` : empty(unchecked)}
+    ${(hasChecks || node.endpoint) && html`<${Facts} of=${facts} />`}
+    ${node.checks ? html`<${CheckTable} checks=${node.checks} />` : none}
   <//>`;
 }
 
@@ -171,7 +172,7 @@ function Member({ node, round, hasChecks }) {
     ${!needsAction && adviceCard}
     <${Objections} node=${node} />
     <${Payouts} node=${node} />
-    ${hasChecks && html`<${Service} node=${node} />`}
+    <${Service} node=${node} hasChecks=${hasChecks} />
     <${Card} title="Changes of standing" actions=${html`<a href="#/changes?node=${node.node}">In the change log</a>`}>
       <${History} path="${path}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
     <//>

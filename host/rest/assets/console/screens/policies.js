@@ -5,9 +5,10 @@ import { capitalize, compact, count, nodeName, policyName, short } from "../lib/
 import { useResource } from "../lib/resource.js";
 import { approvalFacts, isApproved } from "../parts/approvals.js";
 import { heldNotice } from "../parts/attention.js";
-import { Card, Facts, Loaded, Notice, Page, badge, code, empty, nodeLink } from "../parts/basics.js";
+import { Card, Facts, Loaded, Page, badge, code, empty, nodeLink, withCode } from "../parts/basics.js";
 import { ChangedValues } from "../parts/changed-values.js";
 import { Chart, meanLine } from "../parts/chart.js";
+import { CheckSteps } from "../parts/check-steps.js";
 import { actionButton } from "../parts/dialog.js";
 import { Differences } from "../parts/differences.js";
 import { activate, decidesRounds, rollBack, shadow, slotOf, stage } from "../parts/policy-actions.js";
@@ -20,8 +21,6 @@ const SLOTS = {
   signing: "which records validators sign",
   check: "whether the service of a node works",
 };
-const NO_CHECK =
-  "No service is checked. Stage a component here, or a built-in one with `pingward policy stage check builtin:check-http`.";
 /** What too few approvals mean for a policy that is no candidate. */
 const UNAPPROVED = {
   active: "It stays active, but once it is replaced, no rollback can return to it.",
@@ -36,7 +35,7 @@ const readiness = (replicas) =>
   ${replicas.map((replica) => html`<span>${nodeName(replica)} ${badge(replica.state)} ${replica.why}</span>`)}
 </div>`;
 
-function Policy({ slot, policy, state, note, actions, none = "The slot is neutral: it decides nothing.", children }) {
+function Policy({ slot, policy, state, note, actions, children }) {
   const title = html`${badge(state)} ${policy ? (policy.name ?? "Unnamed") : "No policy"} ${policy?.version}`;
   const facts = policy && {
     Digest: code(short(policy.digest)),
@@ -45,6 +44,8 @@ function Policy({ slot, policy, state, note, actions, none = "The slot is neutra
       policy.diff.length > 0 && html`<${ChangedValues} diff=${policy.diff} isBrief />`,
     Supers: readiness(policy.replicas),
     Validators: readiness(policy.validators),
+    Approvals:
+      state === "active" && html`<span class="muted">${withCode("none required; see `pingward policy approvers`")}</span>`,
     ...approvalFacts(slot, policy, UNAPPROVED[state]),
   };
   const { summary, keys, reasons } = policy?.about ?? {};
@@ -53,7 +54,7 @@ function Policy({ slot, policy, state, note, actions, none = "The slot is neutra
     html`${summary && html`<p>${summary}</p>`}<${ConfigKeys} keys=${keys} /><${Reasons} reasons=${reasons} />`;
   return html`<${Card} title=${title} actions=${actions}>
     ${note && html`<p>${note}</p>`}
-    ${policy ? html`${state === "active" && config}<${Facts} of=${facts} />` : empty(none)}
+    ${policy ? html`${state === "active" && config}<${Facts} of=${facts} />` : empty("The slot is neutral: it decides nothing.")}
     ${policy && state !== "active" && html`<details><summary>Its config</summary><div class="stack">${config}</div></details>`}
     ${children}
   <//>`;
@@ -78,7 +79,7 @@ function Cost({ slot, members }) {
 function Slot({ slot, view, status }) {
   const { active, scheduled, previous } = view;
   const activateButton = (policy) =>
-    isApproved(policy) && actionButton(activate(slot, policy), policy.builtin ? "" : "primary");
+    isApproved(policy) && actionButton(activate(slot, policy), policy.builtin || !active ? "" : "primary");
   const previousAction =
     previous && (view.rolled_back ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
@@ -87,17 +88,14 @@ function Slot({ slot, view, status }) {
   ) => html`<${Policy} key=${policy.digest} slot=${slot} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
     note=${policy.builtin && `The cluster returns to this policy as a last resort${isApproved(policy) ? "" : ", if it is approved"}.`}
     actions=${[decidesRounds(slot) && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
+  const faults = html`<${Card} title="Faults">
+    <${Table} rows=${view.faults} columns=${FAULT_COLUMNS} none="No fault in the last 10 rounds." />
+    <p class="muted">${count(view.faults_total, "fault")} since the cluster was created.</p>
+  <//>`;
   return html`
     ${view.held && heldNotice(slot)}
-    ${
-      slot === "check" &&
-      active &&
-      !status.service_checks &&
-      html`<${Notice} tone="info" title="Checks are off, so this policy does not run">
-      <a href="#/settings?q=checks.mode">Turn checks on</a>
-    <//>`
-    }
-    <${Policy} slot=${slot} policy=${active} state="active" none=${slot === "check" ? NO_CHECK : undefined} />
+    ${slot === "check" && html`<${CheckSteps} view=${view} status=${status} />`}
+    ${(active || slot !== "check") && html`<${Policy} slot=${slot} policy=${active} state="active" />`}
     ${
       scheduled &&
       html`<${Policy} slot=${slot} policy=${scheduled.policy} state="scheduled"
@@ -113,10 +111,7 @@ function Slot({ slot, view, status }) {
     ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
       ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
-      <${Card} title="Faults">
-        <${Table} rows=${view.faults} columns=${FAULT_COLUMNS} none="No fault in the last 10 rounds." />
-        <p class="muted">${count(view.faults_total, "fault")} since the cluster was created.</p>
-      <//>
+      ${(active || view.faults_total > 0) && faults}
     </div>`;
 }
 
@@ -139,21 +134,12 @@ function SlotLink({ slot, view, isCurrent }) {
 export default function Policies({ status, item }) {
   const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
-  const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), "primary");
-  const isListed = (name, view) =>
-    name !== "check" ||
-    name === slot ||
-    status.service_checks ||
-    view.active ||
-    view.scheduled ||
-    view.staged.length > 0;
+  const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), slot === "check" ? "" : "primary");
   return html`<${Page} title="Policies" about="The ${slot} policy decides ${SLOTS[slot]}." actions=${actions}>
     <${Loaded} from=${policies}>
       ${(data) => html`
         <nav class="slots" aria-label="Slots">
-          ${Object.keys(SLOTS)
-            .filter((name) => isListed(name, slotOf(data, name)))
-            .map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
+          ${Object.keys(SLOTS).map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
         </nav>
         <${Slot} slot=${slot} view=${slotOf(data, slot)} status=${status} />`}
     <//>

@@ -26,8 +26,9 @@ const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
 
 function StateNotice({ pool }) {
   if (pool.state === "off") {
-    return html`<${Notice} tone="info" title="Checks are off, so the pool is empty">
-      <a href="#/policies/check">Choose a check</a><a href="#/settings?q=checks.mode">Turn checks on</a>
+    return html`<${Notice} tone="info" title="Checks are off, so the pool is empty"
+      hint="The pool lists the nodes whose service passes a check, for load balancers and mirror lists.">
+      <a href="#/policies/check">Set up checks</a>
     <//>`;
   }
   return (
@@ -57,7 +58,7 @@ function Endpoints({ entries, search, wantedClass }) {
     .sort((a, b) => compareTexts(a.name ?? a.node, b.name ?? b.node));
   const none = entries.length > 0 ? "No endpoint matches." : "The pool is empty.";
   return html`<${Card} title="Endpoints">
-    <${Table} rows=${rows.slice(0, MAX_ROWS)} columns=${COLUMNS} rowKey=${(entry) => entry.node} none=${none} />
+    <${Table} rows=${rows.slice(0, MAX_ROWS)} columns=${COLUMNS} essential=${["Node", "Endpoint"]} rowKey=${(entry) => entry.node} none=${none} />
     ${rows.length > MAX_ROWS && html`<p class="muted">And ${count(rows.length - MAX_ROWS, "other")}: search to find one.</p>`}
   <//>`;
 }
@@ -84,12 +85,12 @@ export default function Pool({ status, query }) {
     <${Search} label="Name, key or address" value=${search} onInput=${(event) => setQuery({ q: event.target.value })} />
     <${Select} label="Filter by class" value=${wantedClass} options=${options} onChange=${(name) => setQuery({ class: name })} />`;
   const about = `The endpoints that may get traffic. ${MODE_EFFECTS[checks?.mode] ?? ""}`;
-  return html`<${Page} title="Pool" about=${about} actions=${actions}>
+  return html`<${Page} title="Pool" about=${about} actions=${checks && actions}>
     <${Loaded} from=${pool}>
       ${(data) => html`
         <${StateNotice} pool=${data} />
         ${checks && html`<${Stats} size=${data.entries.length} last=${checks.last} />`}
-        <${Endpoints} entries=${data.entries} search=${search} wantedClass=${wantedClass} />
+        ${checks && html`<${Endpoints} entries=${data.entries} search=${search} wantedClass=${wantedClass} />`}
         <${Uses} wantedClass=${wantedClass} />`}
     <//>
   <//>`;

@@ -33,7 +33,7 @@ function Flow({ status }) {
       <${Stat} label="Refused" value=${number(set?.refused)} note="in all" />
     </div>
     <div class="columns">
-      <${Card} title="Refused, by reason" actions=${flow && note(`among the latest ${count(flow.examined, "record")}`)}>
+      <${Card} title="Refused, by reason" actions=${flow?.examined > 0 && note(`among the latest ${count(flow.examined, "record")}`)}>
         <${Loaded} from=${summary}>
           ${() => html`<${Table} rows=${flow.refusals} columns=${REFUSAL_COLUMNS} none="No recent record was refused." />`}
         <//>

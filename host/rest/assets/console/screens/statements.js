@@ -27,7 +27,7 @@ function Content({ latest, next_round: next, off_reason: offReason, quorum, roun
       ${latest ? html`<${Facts} of=${facts} />` : empty("No statement has been signed yet.")}
     <//>
     <${Card} title="Validators">
-      ${validators ? html`<${Table} rows=${validators} columns=${COLUMNS} none="This cluster has no validators." />` : empty("Only the leader knows their progress.")}
+      ${validators ? html`<${Table} rows=${validators} columns=${COLUMNS} none=${"Add validators with `pingward validators add`."} />` : empty("Only the leader knows their progress.")}
     <//>`;
 }
 

@@ -57,7 +57,16 @@ pub fn dry_run(
     let (name, version) = (non_empty(&description.name), non_empty(&description.version));
     let digest = candidate.digest.to_string();
     let (about, diff) = block_on(compare_with_active(api, &candidate.row))?;
-    Ok(DryRun::Rounds(Box::new(DryRunView { digest, name, version, differences, approvals: None, about, diff, trial: None })))
+    Ok(DryRun::Rounds(Box::new(DryRunView {
+        digest,
+        name,
+        version,
+        differences,
+        approvals: None,
+        about,
+        diff,
+        trial: None,
+    })))
 }
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.

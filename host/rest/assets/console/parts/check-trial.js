@@ -1,0 +1,40 @@
+// Tries a check on one node, inside the preview of a change.
+
+import { html, useState } from "../vendor/preact.js";
+import { capitalize, nodeName, roundTrip } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Failure, Notice, code } from "./basics.js";
+import { ExactField } from "./fields.js";
+
+const OUTCOMES = { passed: ["good", "passed"], failed: ["bad", "failed"], unknown: ["warn", "could not be checked"] };
+
+function Result({ trial }) {
+  const { outcome, text, observer, duration_us } = trial.check;
+  const [tone, verb] = OUTCOMES[outcome];
+  const duration = duration_us && `, in ${roundTrip(duration_us)}`;
+  return html`<${Notice} tone=${tone} title="${nodeName(trial)} ${verb}" hint=${text && capitalize(text)} />
+    ${trial.url && html`<p class="muted">${code(trial.url)} from ${observer}${duration}</p>`}`;
+}
+
+/** `run(node)` returns the super's preview with a `trial`. A preview is inside a form, so this cannot be one. */
+export function CheckTrial({ run }) {
+  const nodes = useResource("v1/nodes?role=follower&connected=true&sort=name&limit=100", { gapMs: Infinity }).data?.nodes ?? [];
+  const [typed, setTyped] = useState();
+  const [{ isBusy, trial, error }, setState] = useState({});
+  const suggested = nodes.find(({ endpoint }) => endpoint) ?? nodes[0];
+  const node = typed ?? (suggested ? nodeName(suggested) : "");
+  async function start(event) {
+    event.preventDefault();
+    if (isBusy || !node.trim()) return;
+    setState({ isBusy: true });
+    setState(await run(node.trim()).catch((error) => ({ error })));
+  }
+  return html`<div class="field-row">
+      <${ExactField} label="Try it on one node; the result counts for nothing" list="trial-nodes" placeholder="name or key"
+        value=${node} onInput=${({ target }) => setTyped(target.value)} onKeyDown=${(event) => event.key === "Enter" && start(event)} />
+      <button type="button" aria-disabled=${Boolean(isBusy) || !node.trim()} onClick=${start}>${isBusy ? "Trying…" : "Try"}</button>
+      <datalist id="trial-nodes">${nodes.map((one) => html`<option value=${nodeName(one)} />`)}</datalist>
+    </div>
+    <div class="stack" role="status">${trial && html`<${Result} trial=${trial} />`}</div>
+    <${Failure} error=${error} />`;
+}
