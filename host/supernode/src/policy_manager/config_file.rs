@@ -298,6 +298,8 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
                  pingward policy stage, then activate"
             );
         }
+        // The log of the start names the policies of a new cluster.
+        ProposalResult::Scheduled(s) if s.first_round.0 == 1 => {}
         ProposalResult::Scheduled(s) => {
             let memory = describe_memory_reset(s.memory_empty, s.strikes_reset);
             tracing::info!(

@@ -296,6 +296,8 @@ impl Supernode {
         self.handle_leadership(*leadership.borrow_and_update());
         let mut changes = pin!(ChangeSources { draining, leadership, applied, events, warnings }.into_stream());
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        // The time in which the super prepared its policies, or waited to join, is no lag: nothing was due.
+        self.wake_due_us = self.now_us();
         loop {
             self.tick();
             self.wake_due_us = self.due_us();

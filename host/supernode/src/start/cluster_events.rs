@@ -6,7 +6,7 @@ use api::text::capture_hint;
 use api::view::cause_names;
 use kernel::policies::decide::Slot;
 use kernel::round::cause;
-use kernel::{ClusterEvent, Digest};
+use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, State};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
@@ -43,7 +43,11 @@ pub(super) async fn publish_cluster_events(
                         suspect_hint(causes)
                     );
                 }
-                count_cluster_event(&event, &metrics);
+                if group.read(|state| is_first_setup(&event, state)) {
+                    tracing::debug!(?event, "setting up a new cluster");
+                } else {
+                    count_cluster_event(&event, &metrics);
+                }
                 group.read(|state| events.publish_cluster_event(&event, state));
             }
             Err(RecvError::Lagged(missed)) => {
@@ -52,6 +56,16 @@ pub(super) async fn publish_cluster_events(
             Err(RecvError::Closed) => return,
         }
     }
+}
+
+/// Whether an event is one of the many steps with which every new cluster takes its first policies and its feature level.
+/// The log of the start has their result, and the change log has the steps.
+fn is_first_setup(event: &ClusterEvent, state: &State) -> bool {
+    let is_setup = matches!(event, ClusterEvent::Policy { .. })
+        || matches!(event, ClusterEvent::Changed(change)
+            if change.by == Some(AuthMethod::File) || change.about() == Some(ChangeSubject::FeatureLevel));
+    // The feature level rises after the first round.
+    is_setup && state.meta.settled.0 <= 1
 }
 
 fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {

@@ -152,15 +152,21 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
     tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");
     for slot in Slot::ALL {
         let active = part.group.read(|state| {
-            state.active(slot).map(|(digest, row)| {
-                (digest, format!("{} {}", row.description.name, row.description.version), row.config.clone())
+            state.active(slot).map(|(_, row)| {
+                (format!("{} {}", row.description.name, row.description.version), row.config.clone())
             })
         });
         match active {
-            Some((policy, name, config)) => tracing::info!(slot = slot.name(), %policy, name, config, "policy active"),
+            Some((name, config)) => tracing::info!(slot = slot.name(), name, config, "policy active"),
             None if slot == Slot::Check => {}
             None => tracing::warn!(slot = slot.name(), "no active policy; the slot is neutral"),
         }
+    }
+    if created {
+        let scheme = if config.tls.is_some() { "https" } else { "http" };
+        let console = public_url.map_or_else(|| format!("{scheme}://{rest}"), String::from);
+        let file = config.file.display();
+        tracing::info!("open the console at {console}, or run `pingward status --config {file}`");
     }
     if part.in_memory {
         tracing::warn!(

@@ -442,3 +442,12 @@ async fn a_ping_is_void_if_the_task_of_its_stream_does_not_run() {
     }
     rig.end().await;
 }
+
+#[tokio::test]
+async fn the_time_before_the_loop_runs_is_no_lag() {
+    let (rig, mut supernode) = rig_with_rounds(10_000).await;
+    supernode.started = supernode.started.checked_sub(HANG_TIMEOUT).unwrap();
+    let metrics = Arc::clone(&supernode.metrics);
+    rig.run(supernode).await;
+    assert!(u128::from(metrics.loop_lag_ms.get().unsigned_abs()) < HANG_TIMEOUT.as_millis());
+}
