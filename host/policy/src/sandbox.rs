@@ -82,7 +82,7 @@ impl Engine {
         let guest = store.into_data();
         let result = match outcome {
             Ok(Ok(decision)) => Ok(decision),
-            Ok(Err(refusal)) => Err(Fault::new(FaultKind::Refused, &refusal)),
+            Ok(Err(refusal)) => Err(Fault::new(FaultKind::Refused, &shorten_stack(&refusal))),
             Err(error) => Err(guest.fault(&error, limits)),
         };
         Evaluation { result, fuel, log: guest.log.lines }
@@ -273,6 +273,16 @@ fn frames(error: &wasmtime::Error) -> String {
     names.join(" ← ")
 }
 
+/// The SDK for JavaScript returns an exception with its stack. Only the frames in the author's own files are kept, in
+/// the form of [`frames`].
+fn shorten_stack(refusal: &str) -> String {
+    let Some((message, stack)) = refusal.split_once("\n    at ") else { return refusal.into() };
+    let own = stack.split("\n    at ").filter_map(|frame| frame.trim_end().strip_suffix(')')?.split_once(" (/"));
+    let own = own.filter(|(_, place)| !place.starts_with("pingward/")).take(FRAMES);
+    let own: Vec<String> = own.map(|(function, place)| format!("{function} at {place}")).collect();
+    if own.is_empty() { message.into() } else { format!("{message} (in {})", own.join(" ← ")) }
+}
+
 /// Counts and limits the total size of a guest's memories and tables.
 struct Limiter {
     memory_max: u64,
@@ -361,5 +371,13 @@ mod tests {
             assert!(!fault.kind.is_deterministic() && fault.message.contains("planted"), "{fault}");
         }
         assert!(engine.run(&limits, |_| Ok(Ok(()))).result.is_ok());
+    }
+
+    #[test]
+    fn a_javascript_stack_is_cut_to_the_authors_frames() {
+        let frames = ["<input>:1:1", "parse (native)", "judgeReply (/rule.js:32:42)", "told (/pingward/serve.js:191:12)"];
+        let refusal = format!("SyntaxError: x\n    at {}", frames.join("\n    at "));
+        assert_eq!(shorten_stack(&refusal), "SyntaxError: x (in judgeReply at rule.js:32:42)");
+        assert_eq!(shorten_stack("look at (/this)"), "look at (/this)");
     }
 }

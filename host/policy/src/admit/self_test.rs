@@ -12,7 +12,8 @@ use crate::finding::Findings;
 use crate::samples::{self, NOW_MS};
 
 const FAULT_HINT: &str = "fix the policy: it would fail in the same way in a cluster";
-const REPLY_HINT: &str = "fix `judge`: members choose their replies, so it must return a verdict for every reply";
+const REPLY_HINT: &str = "fix `judge_reply` (in JavaScript `judgeReply`): members choose their replies, so it must \
+                          return a verdict for every reply";
 
 /// The named calls of the self-test, for the slots `ban` and `reward`.
 pub(crate) fn round_calls(description: &Description) -> [(&'static str, RoundInput, Members, Vec<u8>); 3] {
