@@ -25,6 +25,8 @@ export const splitList = (text) => [...new Set(text.toLowerCase().match(/[^\s,;]
 /** The first 8 digits of a key or digest, which the API and the commands accept too. */
 export const short = optional((id) => id.replace("sha256:", "").slice(0, 8));
 export const nodeName = (node) => node.name || short(node.node);
+/** The order of the command line: `home-2` before `home-10`. */
+export const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
 export const policyName = (policy) =>
   policy?.digest ? `${policy.name ?? "unnamed"} (${short(policy.digest)})` : "no policy";
 
@@ -44,17 +46,20 @@ export const time = optional((ms) => {
   return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clock(ms)}`;
 });
 
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+
+/** A duration as the command line writes it: rounded down to two units; below a minute, to a tenth of a second. */
 export const duration = optional((ms) => {
-  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000 });
-  const [unit, size] = units.find(([, size]) => ms >= 2 * size) ?? ["s", 1000];
-  return `${Math.max(0, Math.round(ms / size))} ${unit}`;
+  const step = ms >= DAY ? HOUR : ms >= HOUR ? MINUTE : ms >= MINUTE ? 1000 : ms >= 1000 ? 100 : 1;
+  return exactDuration(Math.max(0, ms - (ms % step)));
 });
 
 /** A duration that is not rounded, such as `6 min 40 s`, so that two different values never look the same. */
 export function exactDuration(ms) {
-  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 });
-  const parts = units.map(([unit, size], at) => [Math.floor((ms % (units[at - 1]?.[1] ?? Infinity)) / size), unit]);
-  return parts.flatMap((part) => (part[0] > 0 ? part.join(" ") : [])).join(" ") || "0 s";
+  if (ms > 0 && ms < 1000) return `${ms} ms`;
+  const whole = (size, within) => Math.floor((ms % within) / size);
+  const parts = { d: whole(DAY, Infinity), h: whole(HOUR, DAY), min: whole(MINUTE, HOUR), s: (ms % MINUTE) / 1000 };
+  return Object.entries(parts).flatMap(([unit, value]) => (value > 0 ? `${value} ${unit}` : [])).join(" ") || "0 s";
 }
 
 export const bytes = optional((value) => {

@@ -1,7 +1,7 @@
 // The flow of records, and the search for one.
 
 import { html } from "../vendor/preact.js";
-import { count, nodeName, number, short } from "../lib/format.js";
+import { compareTexts, count, nodeName, number, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { alertNotice } from "../parts/attention.js";
 import { Card, Loaded, Notice, Page, Search, Stat, code, connection, nodeLink } from "../parts/basics.js";
@@ -16,7 +16,7 @@ const VALIDATOR_COLUMNS = {
 };
 const REFUSAL_COLUMNS = { Reason: (row) => row.reason, Records: (row) => number(row.records) };
 
-const byName = (a, b) => nodeName(a).localeCompare(nodeName(b));
+const byName = (a, b) => compareTexts(nodeName(a), nodeName(b));
 
 function Flow({ status }) {
   const [validators, summary] = [useResource("v1/validators"), useResource("v1/records/summary")];

@@ -1,7 +1,7 @@
 // A validator's own screen: whether it signs, and what.
 
 import { html } from "../vendor/preact.js";
-import { duration, nodeName, number, short } from "../lib/format.js";
+import { compareTexts, duration, nodeName, number, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Notice, Page, Stat, code } from "../parts/basics.js";
 import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
@@ -28,7 +28,7 @@ export default function Validator({ status }) {
   const facts = {
     "Connected to": status.connected_to.join(", ") || "no super",
     Cluster: code(status.cluster),
-    Validators: validators?.set.map(nodeName).sort().join(", "),
+    Validators: validators?.set.map(nodeName).sort(compareTexts).join(", "),
     Version: status.version,
     "Running for": duration(status.uptime_ms),
   };
