@@ -1,4 +1,6 @@
-//! Times as people read and type them, and hints that nodes and the command line share.
+//! Times as people read and type them, the order of names, and hints that nodes and the command line share.
+
+use std::fmt::Write as _;
 
 use jiff::Timestamp;
 use kernel::RoundId;
@@ -8,6 +10,30 @@ use kernel::policies::decide::Slot;
 /// The command that saves a failed policy call as a test case.
 pub fn capture_hint(slot: Slot, round: RoundId) -> String {
     format!("`pingward policy capture --slot {slot} --round {round}` saves the call as a test case")
+}
+
+/// The text by which a name sorts, so that `home-2` comes before `home-10`.
+pub fn sort_text(name: &str) -> String {
+    let (mut text, mut rest) = (String::new(), name);
+    while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
+        let (before, number) = rest.split_at(start);
+        let (digits, after) = number.split_at(number.find(|c: char| !c.is_ascii_digit()).unwrap_or(number.len()));
+        let digits = digits.trim_start_matches('0');
+        // With its length in front, a longer number sorts after a shorter one. Writing to a string cannot fail.
+        _ = write!(text, "{before}{:02}{digits}", digits.len());
+        rest = after;
+    }
+    text + rest
+}
+
+/// The items in the order of their names. Those without a name come last.
+pub fn by_name<T>(items: impl IntoIterator<Item = T>, name: impl Fn(&T) -> Option<&str>) -> Vec<T> {
+    let mut items: Vec<T> = items.into_iter().collect();
+    items.sort_by_cached_key(|item| {
+        let name = name(item).unwrap_or_default();
+        (name.is_empty(), sort_text(name))
+    });
+    items
 }
 
 /// Reads a time with its offset: RFC 3339, or with a space before the offset, or with `UTC` or `GMT` as the offset.
@@ -45,5 +71,11 @@ mod tests {
         for text in ["1970-01-01 10:00", "1970-01-01 10:00 CST", "1970-01-01 UTC", "1970-01-01 10:00+01:00 UTC"] {
             assert_eq!(parse_time(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn numbers_in_names_sort_by_their_value() {
+        let sorted = by_name(["", "home-10", "web", "home-2"], |name| Some(*name));
+        assert_eq!(sorted, ["home-2", "home-10", "web", ""]);
     }
 }

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::text::{fit_terminal, print, print_coloured};
-use crate::{help, lists, orphans, renaming};
+use crate::{help, lists, orphans, renaming, suggest};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
@@ -27,7 +27,7 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
         rest::metrics::COMMIT.get_or_init(|| commit);
     }
     fit_terminal();
-    let arguments = lists::without_word(std::env::args_os().collect());
+    let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;
     let (outcome, format) = match parse(definition(program, C::command()), &arguments) {
         Ok((cli, format)) => (run(cli), format),
@@ -71,10 +71,26 @@ pub fn definition(program: &Program, command: Command) -> Command {
 
 /// Parses the command line. Also returns the output format, in which a failure is printed.
 fn parse<C: Parser>(mut command: Command, arguments: &[OsString]) -> Result<(C, Format), clap::Error> {
-    let matches = command.try_get_matches_from_mut(arguments)?;
+    let arguments = lists::without_word(expand_json(&command, arguments.to_vec()));
+    let matches = command.try_get_matches_from_mut(&arguments);
+    let matches = matches.map_err(|error| suggest::add_tip(&command, &arguments, error))?;
     let format = output_format(&matches);
     let cli = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     Ok((cli, format))
+}
+
+/// Replaces `--json`, wherever it stands, by the option with which the command prints JSON: its results, or else its
+/// log. The arguments after `--` belong to another program.
+fn expand_json(program: &Command, mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let rest = arguments.split_off(arguments.iter().position(|word| word == "--").unwrap_or(arguments.len()));
+    if arguments.iter().any(|word| word == "--json") {
+        arguments.retain(|word| word != "--json");
+        let (command, ..) = suggest::innermost(program, &arguments);
+        let has = |option: &&str| command.get_arguments().any(|argument| argument.get_long() == Some(*option));
+        let option = ["output", "log-format"].into_iter().find(has).filter(|_| !asks_for_json(&arguments));
+        arguments.extend(option.map(|option| OsString::from(format!("--{option}=json"))));
+    }
+    [arguments, rest].concat()
 }
 
 /// The `--output` option of the command that runs, which is the innermost one.
@@ -86,10 +102,10 @@ fn output_format(matches: &ArgMatches) -> Format {
     }
 }
 
-/// Whether a command line that cannot be parsed has the option `--output json`.
+/// Whether a command line that cannot be parsed has the option `--output json` or `--json`.
 fn asks_for_json(arguments: &[OsString]) -> bool {
     let arguments: Vec<_> = arguments.iter().map(|argument| argument.to_string_lossy()).collect();
-    arguments.iter().any(|argument| ["--output=json", "-o=json", "-ojson"].contains(&argument.as_ref()))
+    arguments.iter().any(|argument| ["--json", "--output=json", "-o=json", "-ojson"].contains(&argument.as_ref()))
         || arguments.windows(2).any(|pair| matches!(pair, [a, b] if (a == "--output" || a == "-o") && b == "json"))
 }
 
@@ -126,6 +142,7 @@ mod tests {
         Run(run::Run),
         Status(status::Status),
         Nodes(Box<nodes::Nodes>),
+        Earnings(crate::owner::earnings::Earnings),
     }
 
     #[test]
@@ -150,5 +167,44 @@ mod tests {
         let json = usage_failure(&error).to_json();
         let detail = json["detail"].as_str().unwrap();
         assert!(detail.starts_with("unexpected argument") && detail.contains("--output"), "{json}");
+    }
+
+    fn parse_line(line: &str) -> Result<(Cli, Format), clap::Error> {
+        parse(Cli::command(), &format!("pingward {line}").split(' ').map(Into::into).collect::<Vec<OsString>>())
+    }
+
+    #[test]
+    fn json_may_stand_anywhere() {
+        let parsed = |line: &str| format!("{:?}", parse_line(line).unwrap());
+        for (short, long) in [
+            ("--json status", "status -o json"),
+            ("status --json -o json", "status -o json"),
+            ("nodes --json list", "nodes -o json"),
+            ("nodes --json set a --class 5", "nodes set a --class 5 -o json"),
+            ("run a.toml --json", "run a.toml --log-format json"),
+        ] {
+            assert_eq!(parsed(short), parsed(long));
+        }
+        assert!(parsed("earnings -- --json").contains(r#"nodes: ["--json"]"#));
+    }
+
+    #[test]
+    fn a_wrong_word_gets_one_tip() {
+        for (line, tip) in [
+            ("statsu", "did you mean `pingward status`?"),
+            ("help earn", "did you mean `pingward earnings`?"),
+            ("set", "did you mean `pingward nodes set`?"),
+            ("nodes sett a", "did you mean `pingward nodes set`?"),
+            ("unban a", "`pingward bans lift`"),
+            ("logs", "`pingward events`"),
+            ("login", "--token-file"),
+            ("payout", "only the program `pingward`"),
+            ("earnings --month 2026-11", "--from"),
+            ("nodes --lmit 5", "--limit"),
+        ] {
+            let error = parse_line(line).unwrap_err().to_string();
+            let tips: Vec<&str> = error.lines().filter(|line| line.contains("tip:")).collect();
+            assert!(tips.len() == 1 && tips[0].contains(tip), "{line}: {error}");
+        }
     }
 }

@@ -81,6 +81,16 @@ impl Failure {
         self
     }
 
+    /// Begins the hint with the word that the user probably meant, if there is one.
+    #[must_use]
+    pub fn suggesting(mut self, word: Option<&str>) -> Self {
+        if let Some(word) = word {
+            let otherwise = self.hint.map(|hint| format!(" If not: {hint}")).unwrap_or_default();
+            self.hint = Some(format!("did you mean `{word}`?{otherwise}"));
+        }
+        self
+    }
+
     /// Adds a fact for programs.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {

@@ -55,6 +55,11 @@ pub const CONVENTIONS: &str = "Commands ask the node of --config FILE, --api URL
 http://127.0.0.1:8080. A command that shows a list also takes the word `list`.
 Exit codes: 0 done, 1 rejected or failed, 2 wrong usage, 78 the node is retired.";
 
+/// Whether `pingward` has a command of this name.
+pub(crate) fn is_command(word: &str) -> bool {
+    PROGRAM_GROUPS.iter().any(|(_, names)| names.contains(&word))
+}
+
 /// Lays out the help of a program's commands.
 pub(crate) fn arrange(program: Command) -> Command {
     let arrange_inner =

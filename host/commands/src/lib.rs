@@ -43,6 +43,7 @@ pub mod records;
 pub mod renaming;
 pub mod setup;
 pub mod signed;
+mod suggest;
 pub mod super_url;
 pub mod text;
 pub mod version;

@@ -82,6 +82,12 @@ pub fn find(name: &str) -> Option<&'static Builtin> {
     ALL.iter().find(|builtin| builtin.name == name)
 }
 
+/// A question that suggests the builtin which a wrong name, or the path of a missing file, probably means.
+pub fn suggestion(text: &str) -> Option<String> {
+    let name = kernel::nearest(text.strip_prefix("builtin:").unwrap_or(text), ALL.iter().map(|builtin| builtin.name))?;
+    Some(format!("did you mean `builtin:{name}`?"))
+}
+
 /// The default policy of a slot: the last target of an automatic rollback. The slot `check` has none, because only the
 /// operator knows which service the members provide.
 pub const fn for_slot(slot: Slot) -> Option<&'static Builtin> {

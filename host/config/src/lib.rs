@@ -47,7 +47,6 @@ pub use notify::{Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
 pub use parts::{Component, PolicySource, RecordsConfig, Storage, TlsFiles};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use public_url::{PUBLIC_URL_BYTES, PublicUrlError, parse_public_url};
-pub use read::nearest;
 pub use role::Role;
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kernel::base::text::lookalike_in_line;
-use kernel::edit_distance;
+use kernel::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -226,13 +226,4 @@ fn describe_unknown_key(section: &str, key: &str, is_table: bool) -> (String, St
     let hint =
         if keys.is_empty() { "every key is in a section".into() } else { format!("the keys are {}", keys.join(", ")) };
     (message, hint)
-}
-
-/// The most similar known word, if it is similar enough to be a likely typo.
-pub fn nearest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    known
-        .map(|known| (edit_distance(word, known), known))
-        .min()
-        .filter(|(edits, _)| *edits <= 1 + word.len() / 4)
-        .map(|(_, known)| known)
 }

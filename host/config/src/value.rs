@@ -12,7 +12,7 @@ use toml::de::DeValue;
 
 use crate::checks::parse_ports;
 use crate::notify::{WebhookUrl, parse_kind};
-use crate::read::{nearest, type_name};
+use crate::read::type_name;
 use crate::schema::{Kind, ListKind, TextKind};
 use crate::web::{parse_network, parse_origin};
 use crate::{json, parse_address, parse_public_url};
@@ -239,7 +239,9 @@ fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
     match kind {
         TextKind::Word(words) => match words.iter().enumerate().find(|(_, word)| **word == text) {
             Some((index, word)) => Ok(Value::Word(index, word)),
-            None => Err(wrong(nearest(text, words.iter().copied()).map(|near| format!("did you mean \"{near}\"?")))),
+            None => {
+                Err(wrong(kernel::nearest(text, words.iter().copied()).map(|near| format!("did you mean \"{near}\"?"))))
+            }
         },
         TextKind::Name => accept_if(text.is_empty() || is_name(text)),
         TextKind::Path { may_be_empty } => accept_if(may_be_empty || !text.is_empty()),

@@ -12,6 +12,7 @@ mod named_enum;
 pub mod plain;
 pub mod random;
 pub mod shared;
+pub mod similar;
 pub mod standing;
 pub mod text;
 pub mod units;

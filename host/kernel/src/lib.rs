@@ -42,6 +42,7 @@ pub mod time;
 
 // Nearly every file of every crate needs some of these.
 pub use base::id::*;
+pub use base::similar::nearest;
 pub use base::standing::*;
 pub use base::units::*;
 pub use machine::command::*;

@@ -375,7 +375,8 @@ mod tests {
 
     #[test]
     fn a_javascript_stack_is_cut_to_the_authors_frames() {
-        let frames = ["<input>:1:1", "parse (native)", "judgeReply (/rule.js:32:42)", "told (/pingward/serve.js:191:12)"];
+        let frames =
+            ["<input>:1:1", "parse (native)", "judgeReply (/rule.js:32:42)", "told (/pingward/serve.js:191:12)"];
         let refusal = format!("SyntaxError: x\n    at {}", frames.join("\n    at "));
         assert_eq!(shorten_stack(&refusal), "SyntaxError: x (in judgeReply at rule.js:32:42)");
         assert_eq!(shorten_stack("look at (/this)"), "look at (/this)");

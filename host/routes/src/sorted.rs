@@ -1,7 +1,6 @@
 //! Reads that need all members, and lists whose order is not that of the public keys.
 
 use std::cmp::Ordering;
-use std::fmt::Write as _;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -68,16 +67,7 @@ pub enum SortValue {
 impl SortValue {
     /// Sorts names as people expect: `home-2` before `home-10`. `None` for an empty name.
     pub fn of_name(name: &str) -> Option<Self> {
-        let (mut text, mut rest) = (String::new(), name);
-        while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
-            let (before, number) = rest.split_at(start);
-            let (digits, after) = number.split_at(number.find(|c: char| !c.is_ascii_digit()).unwrap_or(number.len()));
-            let digits = digits.trim_start_matches('0');
-            // With its length in front, a longer number sorts after a shorter one. Writing to a string cannot fail.
-            _ = write!(text, "{before}{:02}{digits}", digits.len());
-            rest = after;
-        }
-        (!name.is_empty()).then(|| Self::Text(text + rest))
+        (!name.is_empty()).then(|| Self::Text(api::text::sort_text(name)))
     }
 }
 

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use cluster::kit::{
-    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super,
+    Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super, until,
 };
 use rustls::crypto::ring;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -258,4 +258,25 @@ fn the_variables_work_for_reads_and_changes() {
     let change = "cluster set guardrails.wallet_fee 2 -o json";
     assert_eq!(with_token("of-another-cluster", change)["code"], "bad_token");
     assert!(with_token(&token, change)["round"].is_u64());
+}
+
+#[test]
+fn only_names_that_the_reader_may_see_are_suggested() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "[rest]\npublic = false\n");
+    let _running = [site.start(), Site::of_follower(folder.path(), "home-1", &site).start()];
+    let ask = |line: &str| run(folder.path(), &line.split(' ').collect::<Vec<_>>());
+    until("the follower's join", || ask("explain --config home-1/node.toml").status.success().then_some(()));
+    let error = |line: &str| String::from_utf8(ask(line).stderr).unwrap();
+    for line in
+        ["explain hom-1 --config home-1", "earnings hom-1 --config home-1", "changes --node hom-1 --config super-1"]
+    {
+        let text = error(&format!("{line}/node.toml"));
+        assert!(text.contains("did you mean `home-1`?"), "{line}: {text}");
+    }
+    assert!(error("nodes supr-1 --config super-1/node.toml").contains("did you mean `super-1`?"));
+    for line in ["nodes supr-1 --config home-1/node.toml", &format!("explain hom-1 --api {}", site.api)] {
+        let text = error(line);
+        assert!(text.contains("[no_token]") && !text.contains("did you mean"), "{line}: {text}");
+    }
 }

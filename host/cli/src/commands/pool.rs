@@ -76,7 +76,7 @@ fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
         return format!("no member{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
     }
     let mut columns = Columns::new(&["name", "key", "class", "address", "path", "server name"]);
-    for entry in &pool.entries {
+    for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()) {
         columns.row([
             field(&entry.name),
             short(&entry.node),

@@ -13,7 +13,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use api::problem::Problem;
-use config::{Component, PolicySource, Role, builtin, json, nearest};
+use config::{Component, PolicySource, Role, builtin, json};
 use kernel::checks::filter::Network;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
@@ -320,7 +320,10 @@ impl Cluster {
     }
 
     fn unknown_node(&self, name: &str) -> Failure {
-        let near = nearest(name, self.supers.iter().chain(&self.validators).chain(&self.followers).map(DemoNode::name));
+        let near = kernel::nearest(
+            name,
+            self.supers.iter().chain(&self.validators).chain(&self.followers).map(DemoNode::name),
+        );
         let supers = self.supers.iter().chain(&self.validators).map(DemoNode::name).collect::<Vec<_>>().join(", ");
         let all = format!("the nodes are {supers} and follower-1 to follower-{}", self.followers.len());
         let near = near.map(|near| format!("did you mean `{near}`?"));

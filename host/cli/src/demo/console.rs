@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use config::input::{is_too_large, read_line};
-use config::nearest;
+use kernel::nearest;
 use kernel::policies::decide::Slot;
 use tokio::sync::mpsc;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::text::sort_text;
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckOutcome;
@@ -102,7 +103,7 @@ impl PoolWatch {
         let listed: BTreeSet<&NodeId> = state.pool().iter().map(|entry| entry.node).collect();
         let mut members: Vec<_> =
             state.members.iter().map(|(node, member)| (name(state, node), node, member)).collect();
-        members.sort_by_cached_key(|(name, node, _)| (listed.contains(node), name.len(), name.clone()));
+        members.sort_by_cached_key(|(name, node, _)| (listed.contains(node), sort_text(name)));
         let mut table = Columns::new(&["name", "endpoint", "in the pool"]);
         for (name, node, member) in members {
             let answer = match (listed.contains(node), self.failures.get(node).map(|failure| &failure.reason)) {
@@ -116,7 +117,7 @@ impl PoolWatch {
             let endpoint = member.profile.endpoint().map_or_else(|| NONE.into(), |endpoint| endpoint.to_string());
             table.row([name, endpoint, answer]);
         }
-        format!("{}{} may get traffic; programs read /v1/pool", table.text("no followers"), size(listed.len()))
+        format!("{}{} may get traffic; programs read /v1/pool", table.whole_text("no followers"), size(listed.len()))
     }
 }
 
@@ -127,7 +128,7 @@ fn size(count: usize) -> String {
 /// The first `limit` names, with `follower-2` before `follower-10`, and the number of the others.
 fn names(state: &State, nodes: &[NodeId], limit: usize) -> String {
     let mut names: Vec<String> = nodes.iter().map(|node| name(state, node)).collect();
-    names.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
+    names.sort_by_cached_key(|name| sort_text(name));
     names.truncate(limit);
     match nodes.len() - names.len() {
         0 => names.join(", "),

@@ -23,7 +23,7 @@ pub enum Format {
 /// The `--output` option.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct OutputOptions {
-    /// Print text for people, or JSON for programs; with `json`, errors are JSON too
+    /// Print text for people, or JSON for programs, errors too; --json is short for `--output json`
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
 }

@@ -178,7 +178,7 @@ pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<No
         let Some(next) = page.links.next else { break };
         after = format!("&after={next}");
     }
-    Ok(nodes)
+    Ok(api::text::by_name(nodes, |node| node.name.as_deref()))
 }
 
 pub(crate) fn node_key(node: &NodeView) -> Result<NodeId, Failure> {

@@ -1,12 +1,14 @@
 //! Finds a node or record by its key or digest, by the first digits, or by its name. Each is understood as people copy
 //! it, for example with `0x` before it or dots after the digits.
 
+use std::collections::BTreeSet;
+
 use api::problem::Code;
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;
-use kernel::{Digest, IdPrefix, NodeId, ParseIdError};
+use kernel::{Digest, IdPrefix, NodeId, ParseIdError, nearest};
 
 use crate::client::{ApiClient, query_text};
 use crate::failure::Failure;
@@ -16,6 +18,8 @@ use crate::text::field;
 const MAX_PAGES: usize = 1_000;
 /// Maximum number of matches that are listed when a name is ambiguous.
 const MAX_LISTED: usize = 20;
+/// The `cause` of a failure if no node has a name.
+const UNKNOWN_NAME: &str = "unknown_name";
 
 /// The key and the display name of a node.
 type Candidate = (String, Option<String>);
@@ -35,11 +39,6 @@ impl<'a> NodeName<'a> {
         let has_prefix = self.prefix.as_ref().is_some_and(|prefix| key.starts_with(prefix.digits()));
         // Names are in lower case, but spreadsheet programs capitalise words. A node may have no name.
         has_prefix || name.is_some_and(|name| !name.is_empty() && name.eq_ignore_ascii_case(self.name))
-    }
-
-    /// The candidates that have this name.
-    fn matches(&self, candidates: impl Iterator<Item = Candidate>) -> Vec<Candidate> {
-        candidates.filter(|(key, name)| self.is_name_of(key, name.as_deref())).collect()
     }
 }
 
@@ -63,19 +62,17 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         }
         let wanted = NodeName::new(text);
         let mut matches = Vec::new();
-        let mut after = None;
-        for _ in 0..MAX_PAGES {
-            let page: Nodes = api.read(&route(after.as_deref())).await?;
-            matches.extend(page.nodes.into_iter().filter(|node| wanted.is_name_of(&node.node, node.name.as_deref())));
-            match page.links.next {
-                Some(next) => after = Some(next),
-                None => break,
+        read_nodes(api, |node| {
+            if wanted.is_name_of(&node.node, node.name.as_deref()) {
+                matches.push(node);
             }
-        }
+        })
+        .await?;
         if matches.is_empty() {
             // In a private network, the list of a key has only its own nodes.
             let answer = api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await;
-            answer.err().filter(|failure| failure.has_code(Code::NoToken)).map_or(Ok(()), Err)?;
+            let refusal = answer.err().filter(|failure| failure.has_code(Code::NoToken));
+            return Err(suggest_name(api, &[text], refusal.unwrap_or_else(|| unknown_name(text, "nodes"))).await);
         }
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
         let has_standard_role = |node: &NodeView| matches!(Role::parse(&node.role), Some(Role::Follower | Role::Super));
@@ -87,29 +84,53 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
     })
 }
 
+/// Adds a suggestion to the failure of a request that had these names, if it may be about one of them. Only names from
+/// the client's own list of nodes are suggested, so nobody learns a name that is hidden from them.
+pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failure) -> BoxFuture<'a, Failure> {
+    Box::pin(async move {
+        let mut names: BTreeSet<String> = BTreeSet::new();
+        let is_about_name = failure.has_code(Code::UnknownNode)
+            || failure.has_code(Code::NoToken)
+            || failure.fact("cause").is_some_and(|cause| cause == UNKNOWN_NAME);
+        if texts.is_empty() || !is_about_name || read_nodes(api, |node| names.extend(node.name)).await.is_err() {
+            return failure;
+        }
+        let mut wanted = texts.iter().map(|text| NodeName::new(text)).filter(|wanted| wanted.prefix.is_none());
+        let unknown = wanted.find(|wanted| !names.contains(wanted.name));
+        failure.suggesting(unknown.and_then(|wanted| nearest(wanted.name, names.iter().map(String::as_str))))
+    })
+}
+
+async fn read_nodes(api: &ApiClient, mut visit: impl FnMut(NodeView)) -> Result<(), Failure> {
+    let mut after = None;
+    for _ in 0..MAX_PAGES {
+        let page: Nodes = api.read(&route(after.as_deref())).await?;
+        page.nodes.into_iter().for_each(&mut visit);
+        let Some(next) = page.links.next else { break };
+        after = Some(next);
+    }
+    Ok(())
+}
+
 /// Finds a super of the group in the same way, but in the list of cluster members: only that list contains learners.
 pub fn member<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
         if let Some(key) = complete_key(text, "cluster members")? {
             return Ok(key);
         }
-        let wanted = NodeName::new(text);
         // A local read is enough to find a name, and works without a leader.
         let answer: Members = api.read("/v1/cluster/members?read=local").await?;
-        let mut matches = wanted.matches(answer.members.into_iter().map(|member| (member.node, member.name)));
-        // Two replicas with the same key are one super.
-        matches.dedup_by_key(|(key, _)| key.clone());
-        single_match(text, &matches, "cluster members")
+        let members = answer.members.into_iter().map(|member| (member.node, member.name));
+        find_among(text, members.collect(), "cluster members")
     })
 }
 
 /// Finds a validator of the set in the same way.
 pub fn validator<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
-        let wanted = NodeName::new(text);
         let answer: ValidatorsView = api.read("/v1/validators").await?;
-        let matches = wanted.matches(answer.validators.into_iter().map(|validator| (validator.node, validator.name)));
-        single_match(text, &matches, "validators list")
+        let validators = answer.validators.into_iter().map(|validator| (validator.node, validator.name));
+        find_among(text, validators.collect(), "validators list")
     })
 }
 
@@ -126,21 +147,36 @@ fn route(after: Option<&str>) -> String {
     after.map_or_else(|| "/v1/nodes?limit=1000".into(), |after| format!("/v1/nodes?limit=1000&after={after}"))
 }
 
+fn find_among(text: &str, mut candidates: Vec<Candidate>, list: &str) -> Result<NodeId, Failure> {
+    let wanted = NodeName::new(text);
+    let is_wanted = |(key, name): &Candidate| wanted.is_name_of(key, name.as_deref());
+    if !candidates.iter().any(is_wanted) {
+        let names = candidates.iter().filter_map(|(_, name)| name.as_deref());
+        return Err(unknown_name(text, list).suggesting(nearest(wanted.name, names)));
+    }
+    candidates.retain(is_wanted);
+    // Two replicas with the same key are one super.
+    candidates.dedup_by_key(|(key, _)| key.clone());
+    single_match(text, &candidates, list)
+}
+
+fn unknown_name(text: &str, list: &str) -> Failure {
+    let digits = trim_copied(text).trim_end_matches(['.', '…']);
+    let is_short = digits.len() < IdPrefix::MIN_DIGITS && digits.bytes().all(|b| b.is_ascii_hexdigit());
+    let hint = if is_short {
+        format!("give at least {} digits of the key; `pingward {list}` lists all", IdPrefix::MIN_DIGITS)
+    } else {
+        format!("`pingward {list}` lists names and keys")
+    };
+    Failure::new(format!("no node has the name or the key `{text}`"), hint).with("cause", UNKNOWN_NAME)
+}
+
 fn single_match(text: &str, matches: &[Candidate], list: &str) -> Result<NodeId, Failure> {
     match matches {
         [(key, _)] => {
             NodeId::parse(key).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
         }
-        [] => {
-            let digits = trim_copied(text).trim_end_matches(['.', '…']);
-            let is_short = digits.len() < IdPrefix::MIN_DIGITS && digits.bytes().all(|b| b.is_ascii_hexdigit());
-            let hint = if is_short {
-                format!("give at least {} digits of the key; `pingward {list}` lists all", IdPrefix::MIN_DIGITS)
-            } else {
-                format!("`pingward {list}` lists names and keys")
-            };
-            Err(Failure::new(format!("no node has the name or the key `{text}`"), hint).with("cause", "unknown_name"))
-        }
+        [] => Err(unknown_name(text, list)),
         several => {
             let mut message = format!("`{text}` matches {} nodes:", several.len());
             for (key, name) in several.iter().take(MAX_LISTED) {
@@ -162,8 +198,8 @@ mod tests {
     const B: &str = "8a88e3dd00000000000000000000000000000000000000000000000000000000";
 
     fn find(text: &str) -> Result<NodeId, Failure> {
-        let nodes = [(A, "follower-1"), (B, "twin"), (B, "twin")].map(|(key, name)| (key.into(), Some(name.into())));
-        single_match(text, &NodeName::new(text).matches(nodes.into_iter()), "nodes")
+        let nodes = [(B, "twin"), (A, "follower-1"), (B, "twin")].map(|(key, name)| (key.into(), Some(name.into())));
+        find_among(text, nodes.into(), "nodes")
     }
 
     #[test]
@@ -177,6 +213,7 @@ mod tests {
         assert!(two.message.contains(A) && two.message.contains(B) && two.message.contains("follower-1"), "{two}");
         assert!(find("twin").unwrap_err().message.starts_with("`twin` matches 2 nodes:"));
         assert!(find("8a88").unwrap_err().hint.unwrap().contains("at least 8 digits"));
+        assert!(find("folower-1").unwrap_err().hint.unwrap().starts_with("did you mean `follower-1`?"));
         assert_eq!(find("nobody").unwrap_err().message, "no node has the name or the key `nobody`");
     }
 

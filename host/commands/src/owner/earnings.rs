@@ -13,6 +13,7 @@ use super::export;
 use crate::block_on;
 use crate::client::{ApiClient, query_text};
 use crate::failure::Failure;
+use crate::options::resolve;
 use crate::options::source::ReadOptions;
 use crate::signed::Signer;
 use crate::text::terminal_width;
@@ -67,11 +68,17 @@ impl Earnings {
         for (name, value) in [("tz", Some(&zone)), ("from", self.from.as_ref()), ("to", self.to.as_ref())] {
             route.extend(value.map(|value| format!("&{name}={}", query_text(value))));
         }
+        let Err(failure) = self.show(&api, &route).await else { return Ok(()) };
+        let names: Vec<&str> = self.nodes.iter().map(String::as_str).collect();
+        Err(resolve::suggest_name(&api, &names, failure).await)
+    }
+
+    async fn show(&self, api: &ApiClient, route: &str) -> Result<(), Failure> {
         if let Some(file) = &self.csv {
             let route = format!("{route}&format=csv{}", self.source.parameter());
-            return export::download(&api, &route, file, self.force, self.source.output()).await;
+            return export::download(api, &route, file, self.force, self.source.output()).await;
         }
-        self.source.output().show(&api.get(&route).await?, |answer| tables::text(answer, terminal_width()))
+        self.source.output().show(&api.get(route).await?, |answer| tables::text(answer, terminal_width()))
     }
 
     /// A super, and the parameter that names the nodes. The super looks up the names.

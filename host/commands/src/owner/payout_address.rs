@@ -84,8 +84,7 @@ impl SetPayoutAddress {
     }
 
     /// Continues after a refusal, so that one node does not keep the others at an old address.
-    async fn submit_all(&self, api: &ApiClient, signer: &Signer, mut nodes: Vec<NodeView>) -> Result<(), Failure> {
-        nodes.sort_by_key(|node| (node.name.is_none(), node.name.clone()));
+    async fn submit_all(&self, api: &ApiClient, signer: &Signer, nodes: Vec<NodeView>) -> Result<(), Failure> {
         let (mut columns, mut results, mut failed) = (Columns::new(&["name", "key", "payout address"]), Vec::new(), 0);
         for node in &nodes {
             let (cell, result) = match self.submit(api, signer, node_key(node)?).await {

@@ -72,7 +72,8 @@ fn status_text(status: &view::Status) -> String {
     rows.extend(status.group.iter().flat_map(super_rows));
     let clock_off_ms = status.group.as_ref().and_then(|group| group.clock_off_ms);
     if let Some(ms) = clock_off_ms.or_else(|| status.own.as_ref()?.clock_off_ms) {
-        rows.push(("clock off", format!("{ms} ms: `pingward doctor` shows which clock is wrong")));
+        let (sign, off) = (if ms < 0 { "-" } else { "" }, duration_text(ms.unsigned_abs()));
+        rows.push(("clock off", format!("{sign}{off}: `pingward doctor` shows which clock is wrong")));
     }
     if let Some(records) = &status.kept {
         let bytes = pluralize(&field(&records.records_bytes), "byte", "bytes");

@@ -58,7 +58,7 @@ impl ListValidators {
 
 fn validators_text(answer: &ValidatorsView) -> String {
     let mut columns = Columns::new(&["name", "key", "address", "connected"]);
-    for validator in &answer.validators {
+    for validator in api::text::by_name(&answer.validators, |validator| validator.name.as_deref()) {
         columns.row([
             field(&validator.name),
             short(&validator.node),

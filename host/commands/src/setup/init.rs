@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use config::{self, Config, PeerAddress, Role, parse_address, template};
 use futures_util::future::join_all;
-use kernel::is_name;
+use kernel::{is_name, nearest};
 use net::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
@@ -289,15 +289,21 @@ impl NewNode {
             }
         }
         for (key, value) in &self.options.set {
-            let known =
-                config::schema::schema().iter().find(|entry| entry.name == *key && entry.roles.contains(&self.role));
-            let entry = known.ok_or_else(|| {
-                Failure::usage(
-                    format!("--set {key}: a {} has no such key", self.role),
-                    "`pingward config show` lists the keys",
-                )
+            let entries = || config::schema::schema().iter().filter(|entry| entry.roles.contains(&self.role));
+            let entry = entries().find(|entry| entry.name == *key).ok_or_else(|| {
+                let message = format!("--set {key}: a {} has no such key", self.role);
+                Failure::usage(message, "`pingward config show` lists the keys")
+                    .suggesting(nearest(key, entries().map(|entry| entry.name.as_str())))
             })?;
             let value = if entry.kind.is_bare(value) { value.clone() } else { quoted(value) };
+            if format!("value = {value}").parse::<toml::Table>().is_err() {
+                // The value is not shown, because a command may contain a secret.
+                let message = format!("--set {key}: the key takes {}", entry.kind.expected());
+                return Err(Failure::usage(
+                    message,
+                    "write the value as in node.toml, and put KEY=VALUE in single quotes",
+                ));
+            }
             values.insert(&entry.name, value);
         }
         Ok(template::render(self.role, &values))
@@ -408,8 +414,14 @@ mod tests {
             (config.grpc.port(), config.settings.interval_ms, config.storage),
             (7_009, 1_000, config::Storage::Memory)
         );
-        options.node.set = vec![set("round.interval", "1")];
-        assert!(options.plan(&PROGRAM).unwrap().text().unwrap_err().is_usage_error);
+        for (key, value, expected) in [
+            ("round.interval", "1", "did you mean `round.interval_ms`?"),
+            ("notify.command", "page me", "the key takes a list of a program and its arguments"),
+        ] {
+            options.node.set = vec![set(key, value)];
+            let failure = options.plan(&PROGRAM).unwrap().text().unwrap_err();
+            assert!(failure.is_usage_error && failure.to_string().contains(expected), "{failure}");
+        }
         options.node.set = vec![set("round.interval_ms", "1")];
         assert!(options.run(&PROGRAM).unwrap_err().message.contains("out of bounds"));
         assert!(!dir.path().join("a").exists(), "a rejected init writes no files");

@@ -29,9 +29,11 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
   pingward run --config follower-1/node.toml --once
   PINGWARD_ROUND__INTERVAL_MS=1000 pingward run --config node.toml")]
 pub struct Run {
-    /// The node's config file
-    #[arg(long, value_name = "FILE", default_value = "node.toml")]
-    config: PathBuf,
+    /// The node's config file; the default is node.toml
+    file: Option<PathBuf>,
+    /// The same as FILE
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    config: Option<PathBuf>,
     /// Exit with code 1 when a follower is rejected or cannot connect, instead of retrying
     #[arg(long)]
     once: bool,
@@ -45,8 +47,9 @@ pub struct Run {
 
 impl Run {
     pub fn run(self, program: &Program) -> Result<(), Failure> {
-        let config = config::load(&self.config, &config::environment())?;
-        program.require_role(config.role).map_err(|failure| failure.at(self.config.display().to_string()))?;
+        let file = self.file.or(self.config).unwrap_or_else(|| "node.toml".into());
+        let config = config::load(&file, &config::environment())?;
+        program.require_role(config.role).map_err(|failure| failure.at(file.display().to_string()))?;
         let options =
             Options { stop_at_first_failure: self.once, watches_config: self.watch_config, ..Options::default() };
         run_node(program, config, &self.logs, options)

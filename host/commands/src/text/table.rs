@@ -53,6 +53,11 @@ impl Columns {
         if self.rows.len() == 1 { format!("{none}\n") } else { self.text_within(terminal_width()) }
     }
 
+    /// Like [`Self::text`], with every cell whole: for a caller that fits the lines to a window whose size can change.
+    pub fn whole_text(&self, none: &str) -> String {
+        if self.rows.len() == 1 { format!("{none}\n") } else { self.text_within(None) }
+    }
+
     fn text_within(&self, width: Option<usize>) -> String {
         let count = self.rows.iter().map(Vec::len).max().unwrap_or_default();
         let cells = |at: usize| self.rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();

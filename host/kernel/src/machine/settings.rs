@@ -315,12 +315,7 @@ impl Settings {
     }
 
     fn unknown(name: &str) -> SettingError {
-        let near = Self::KEYS
-            .iter()
-            .map(|key| (edit_distance(name, key.name), key.name))
-            .min()
-            .filter(|(distance, _)| *distance <= 1 + name.len() / 4)
-            .map(|(_, name)| name.to_string());
+        let near = crate::nearest(name, Self::KEYS.iter().map(|key| key.name)).map(Into::into);
         SettingError::Unknown { near }
     }
 
@@ -374,26 +369,6 @@ impl Settings {
     }
 }
 
-/// Number of edits (insert, remove or replace a character) that turn one text into the other. Used for "did you mean".
-pub fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = i;
-        let mut left = i + 1;
-        for (y, cell) in b.iter().zip(row.iter_mut().skip(1)) {
-            let replace = diagonal + usize::from(x != *y);
-            diagonal = *cell;
-            *cell = replace.min(*cell + 1).min(left + 1);
-            left = *cell;
-        }
-        if let Some(first) = row.first_mut() {
-            *first = i + 1;
-        }
-    }
-    row.last().copied().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -431,12 +406,5 @@ mod tests {
         settings.set("round.require_declared_port", "false").unwrap();
         settings.set("accept_versions", ">=0.1, <0.3").unwrap();
         assert_eq!((settings.interval_ms, settings.requires_declared_port()), (60_000, false));
-    }
-
-    #[test]
-    fn edit_distance_counts_edits() {
-        for (a, b, edits) in [("", "abc", 3), ("kitten", "sitting", 3), ("same", "same", 0), ("ab", "ba", 2)] {
-            assert_eq!(edit_distance(a, b), edits, "{a} {b}");
-        }
     }
 }

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use kernel::base::text::lookalike_in_line;
-use kernel::edit_distance;
+use kernel::nearest;
 use serde::de::value::{I64Deserializer, SeqAccessDeserializer, U64Deserializer};
 use serde::de::{Deserializer, IntoDeserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
@@ -309,19 +309,13 @@ fn suggestion(message: &str) -> Option<String> {
     let rest = message.strip_prefix("unknown field ").or_else(|| message.strip_prefix("unknown variant "))?;
     let mut words = rest.split('`').skip(1).step_by(2);
     let word = words.next()?;
-    closest_word(word, words).map(|closest| format!("did you mean `{closest}`?"))
-}
-
-/// The most similar known word, if one is similar enough.
-pub(super) fn closest_word<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let (distance, closest) = known.map(|known| (edit_distance(word, known), known)).min()?;
-    (distance <= 1 + word.len() / 4).then_some(closest)
+    nearest(word, words).map(|closest| format!("did you mean `{closest}`?"))
 }
 
 /// The message for an unknown word: a suggestion, and the list of valid words.
 pub(super) fn unknown_word_text(word: &str, kind: &str, known: &[&str]) -> String {
     let list = known.join(", ");
-    match closest_word(word, known.iter().copied()) {
+    match nearest(word, known.iter().copied()) {
         Some(closest) => format!("unknown {kind} `{word}`; did you mean `{closest}`? Valid: {list}"),
         None => format!("unknown {kind} `{word}`; valid: {list}"),
     }

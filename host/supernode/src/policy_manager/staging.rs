@@ -250,7 +250,9 @@ impl PolicyManager {
                 Some(builtin) => Ok(Ok(builtin.component.into())),
                 None => {
                     let known: Vec<_> = builtin::ALL.iter().map(|builtin| builtin.name).collect();
-                    refused(format!("there is no builtin policy with this name; this release has {}", known.join(", ")))
+                    let hint =
+                        builtin::suggestion(name).unwrap_or_else(|| format!("this release has {}", known.join(", ")));
+                    refused(format!("there is no builtin policy with this name; {hint}"))
                 }
             },
             Component::File(path) => {

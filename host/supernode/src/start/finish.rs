@@ -152,9 +152,9 @@ fn log_start(config: &Config, part: &SuperPart, grpc: SocketAddr, rest: SocketAd
     tracing::info!(cluster, node = %part.node, %grpc, %rest, public_url, settled, members, "{message}");
     for slot in Slot::ALL {
         let active = part.group.read(|state| {
-            state.active(slot).map(|(_, row)| {
-                (format!("{} {}", row.description.name, row.description.version), row.config.clone())
-            })
+            state
+                .active(slot)
+                .map(|(_, row)| (format!("{} {}", row.description.name, row.description.version), row.config.clone()))
         });
         match active {
             Some((name, config)) => tracing::info!(slot = slot.name(), name, config, "policy active"),

@@ -7,7 +7,7 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
 use commands::text::pairs;
-use config::{Component, PolicySource, builtin};
+use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
 use policy::FailedCall;
@@ -119,8 +119,7 @@ pub fn explain_self_test_fault(
 pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Settings) -> Result<(), Failure> {
     let bytes = match &source.component {
         Component::File(file) => read_component(file)?,
-        // Loading the config has already checked that this name exists.
-        Component::Builtin(name) => builtin::find(name).map(|builtin| builtin.component.to_vec()).unwrap_or_default(),
+        Component::Builtin(name) => read_component(Path::new(&format!("builtin:{name}")))?,
     };
     let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits());
     admitted

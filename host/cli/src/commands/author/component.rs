@@ -42,15 +42,17 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     if let Some(name) = file.to_str().and_then(|text| text.strip_prefix("builtin:")) {
         return builtin::find(name).map(|builtin| builtin.component.to_vec()).ok_or_else(|| {
             let names = builtin::ALL.map(|builtin| format!("builtin:{}", builtin.name)).join(", ");
-            Failure::new("there is no such builtin", format!("use one of {names}")).at(file.display().to_string())
+            let hint = builtin::suggestion(name).unwrap_or_else(|| format!("use one of {names}"));
+            Failure::new("there is no such builtin", hint).at(file.display().to_string())
         });
     }
     input::read_bytes(file, COMPONENT_BYTES as u64).map_err(|error| {
+        let similar = file.to_str().and_then(builtin::suggestion);
         let hint = if input::is_too_large(&error) {
             "build it in release mode without debug information, as `pingward policy build` does; Python interpreters \
              and SpiderMonkey are too large: for JavaScript, use `pingward policy new NAME --lang js`"
         } else if error.kind() == ErrorKind::NotFound {
-            "`pingward policy build DIR` creates one"
+            similar.as_deref().unwrap_or("`pingward policy build DIR` creates one")
         } else {
             "check the path and its permissions"
         };
@@ -101,7 +103,12 @@ mod tests {
     #[test]
     fn a_builtin_is_read_by_its_name() {
         assert_eq!(read_component(Path::new("builtin:ban-strikes")).unwrap(), builtin::BAN.component);
-        assert!(read_component(Path::new("builtin:http")).unwrap_err().hint.unwrap().contains("builtin:check-http"));
+        for wrong in ["builtin:http", "builtin:check-htp", "check-http"] {
+            assert_eq!(
+                read_component(Path::new(wrong)).unwrap_err().hint.unwrap(),
+                "did you mean `builtin:check-http`?"
+            );
+        }
     }
 
     #[test]

@@ -81,7 +81,7 @@ impl Members {
 fn members_text(answer: &view::Members) -> String {
     let mut columns =
         Columns::new(&["name", "key", "seat", "state", "leader", "lag", "reachable", "replica", "address"]);
-    for member in &answer.members {
+    for member in api::text::by_name(&answer.members, |member| member.name.as_deref()) {
         columns.row([
             field(&member.name),
             short(&member.node),

@@ -8,7 +8,7 @@ use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::seconds;
-use commands::text::{field, note};
+use commands::text::{field, format_duration, note};
 use net::files;
 use profile::{Measure, flame_graph, pprof};
 use rest::profiling::MAX_PROFILE_SECONDS;
@@ -66,7 +66,7 @@ impl Profile {
 
         let api = self.connection.node_operator_api()?;
         let node = field(&api.read::<Status>("/v1/status").await?.name);
-        note(&format!("recording {node} for {} s", self.seconds));
+        note(&format!("recording {node} for {}", format_duration(self.seconds * 1_000)));
         let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
         write(&pprof_file, &pprof::encode(&profile))?;
 
@@ -103,7 +103,12 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
     let mut costs = profile.own_costs(measure);
     let total = costs.iter().fold(0_u64, |sum, (_, cost)| sum.saturating_add(*cost));
     costs.truncate(SHOWN_FUNCTIONS);
-    let title = format!("{} in {} s: {}", measure.title(), profile.duration.as_secs(), measure.format(total));
+    let title = format!(
+        "{} in {}: {}",
+        measure.title(),
+        format_duration(profile.duration.as_secs().saturating_mul(1_000)),
+        measure.format(total)
+    );
     let file = with_ending(name, ending);
     write(&file, flame_graph(profile, measure, &format!("{node}, {title}")).as_bytes())?;
 

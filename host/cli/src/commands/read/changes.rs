@@ -2,9 +2,10 @@
 
 use api::view::{self, CHANGE_TOPICS};
 use clap::Args;
-use commands::client::{is_bad_request, query_text};
+use commands::client::{ApiClient, is_bad_request, query_text};
 use commands::failure::Failure;
 use commands::options::output::Format;
+use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::read::events::{author, change_text};
 use commands::text::{Columns, field, short, time};
@@ -60,14 +61,19 @@ impl Changes {
         // In a super's folder, this shows the cluster that an operator's commands change.
         let api = self.source.with_level(self.source.connection.with_default_config().api()?);
         let route = self.page.route("/v1/changes")? + &filters;
+        let Err(failure) = self.show(&api, &route, text).await else { return Ok(()) };
+        Err(resolve::suggest_name(&api, self.node.as_deref().as_slice(), failure).await)
+    }
+
+    async fn show(&self, api: &ApiClient, route: &str, text: impl Fn(&view::Changes) -> String) -> Result<(), Failure> {
         if !self.all && self.kind.is_none() && self.source.output().output == Format::Table {
-            match self.source.show_from(&api, &format!("{route}&routine=false"), text).await {
+            match self.source.show_from(api, &format!("{route}&routine=false"), &text).await {
                 // Older supers have no filters.
                 Err(failure) if is_bad_request(&failure) => {}
                 shown => return shown,
             }
         }
-        self.source.show_from(&api, &route, text).await
+        self.source.show_from(api, route, &text).await
     }
 }
 

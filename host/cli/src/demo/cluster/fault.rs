@@ -96,10 +96,10 @@ impl Cluster {
     pub fn lag(&self, name: &str, delay: Duration) -> Result<String, Failure> {
         let node = self.member(name)?.key.id();
         self.network_faults.set_delay(node, delay);
-        let ms = delay.as_millis();
-        Ok(match ms {
+        let length = kernel::base::format::exact_duration(delay.as_millis());
+        Ok(match delay.as_millis() {
             0 => format!("messages from and to {name} are no longer delayed"),
-            _ => format!("messages from and to {name} are delayed by {ms} ms, until `lag {name} 0ms` or `heal`"),
+            _ => format!("messages from and to {name} are delayed by {length}, until `lag {name} 0ms` or `heal`"),
         })
     }
 

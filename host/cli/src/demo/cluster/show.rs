@@ -21,9 +21,9 @@ impl Cluster {
             count => format!(" {},", pluralize(&count, "validator", "validators")),
         };
         format!(
-            "cluster {id}: {supers},{validators} {} ({flaky}), rounds of {} ms",
+            "cluster {id}: {supers},{validators} {} ({flaky}), rounds of {}",
             pluralize(&self.followers.len(), "follower", "followers"),
-            self.round_ms
+            kernel::base::format::exact_duration(self.round_ms.into())
         )
     }
 

@@ -114,7 +114,7 @@ fn format_rows(rows: &[&Row], width: usize) -> Vec<String> {
     for row in &cells {
         columns.row(shown.iter().filter_map(|(at, _)| row.get(*at).cloned()));
     }
-    columns.text("no followers").lines().map(Into::into).collect()
+    columns.whole_text("no followers").lines().map(Into::into).collect()
 }
 
 #[cfg(test)]

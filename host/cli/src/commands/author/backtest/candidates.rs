@@ -103,7 +103,8 @@ impl Library {
             let builtin = builtin::find(name).ok_or_else(|| {
                 let candidates = builtin::ALL.iter().filter(|builtin| builtin.slot != Slot::Check);
                 let names = candidates.map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
-                Failure::usage(format!("there is no builtin policy `{name}`"), format!("use one of {names}"))
+                let hint = builtin::suggestion(name).unwrap_or_else(|| format!("use one of {names}"));
+                Failure::usage(format!("there is no builtin policy `{name}`"), hint)
             })?;
             self.admit(builtin.slot, builtin.component, config.as_deref().unwrap_or(builtin.config))
         } else {
