@@ -10,6 +10,7 @@ super:
   policy_limits: [fuel_base, fuel_member, memory_base_bytes, memory_member_bytes, output_base_bytes, deadline_ms, log_bytes, state_bytes, delta_base_bytes, delta_member_bytes, return_faults]
   records: [batch_bytes, batch_records, batch_ms, pending_bytes, pending_batches, handed_out, digests, certificates, turn_ms, stuck_turns, quorum]
   statements: [rounds]
+  payouts: [addresses, hide_addresses]
   forecast: [prior_failures_milli, prior_hours_milli]
   policy: [reward, ban, signing, check]
   notify: [webhook, command, kinds]
