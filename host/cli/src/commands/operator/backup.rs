@@ -103,9 +103,9 @@ fn already_exists(location: &str) -> Failure {
 /// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
 /// with `pingward run`, then add the validators again with `pingward validators add`.
 ///
-/// Payouts, expulsions, key replacements, owners, payout addresses, approvers and the admission mode that followed the
-/// backup are applied again, if the previous data folder has survived. Named operators, invitations and join tokens are
-/// not restored. The cluster closes no payout until an admin runs `pingward cluster confirm-restore`.
+/// Payouts, expulsions, key replacements, owners, payout addresses, approvers, the admission mode and the hiding of
+/// addresses that followed the backup are applied again, if the previous data folder has survived. Named operators,
+/// invitations and join tokens are not restored. The cluster closes no payout until an admin runs `pingward cluster confirm-restore`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster restore lab.backup --config super-1/node.toml")]

@@ -52,9 +52,11 @@ pub(super) fn report_text(report: &RestoreView) -> String {
         vec![format!("the backup is of {}, the restore of {}", time(report.backup_ms), time(report.restored_ms))];
     lines.extend((!report.applied.is_empty()).then(|| "applied again:".into()));
     lines.extend(report.applied.iter().map(line));
-    lines.extend(["lost:", "  points, claims, transfers, standings and records since the backup"].map(String::from));
+    lines.push("lost:".into());
+    lines.push("  points, claims, transfers, standings and records since the backup".into());
+    lines.push("  changes of classes, approved endpoints and maintenance since the backup".into());
     lines.extend(report.lost.iter().map(line));
-    lines.push("  all named operators, invitations and join tokens".into());
+    lines.push("  all other supers, validators, named operators, invitations and join tokens".into());
     lines.push(match report.recovered_until_ms {
         Some(until_ms) => {
             format!("may be lost too, if they came after {}, where the super's files end:", time(until_ms))
@@ -64,7 +66,7 @@ pub(super) fn report_text(report: &RestoreView) -> String {
     let unknown = [
         "  payouts and returns: the next payout would pay the points of a lost one again",
         "  expulsions and key replacements: the refused keys would be members again",
-        "  owners, payout addresses, approvers and settings: a closed network could be open",
+        "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
     ];
     lines.extend(unknown.map(String::from));
     let has = |list: &[ChangesAfterBackup], kind: &str| list.iter().any(|changes| changes.kind == kind);

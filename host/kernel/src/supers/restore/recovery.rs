@@ -14,10 +14,10 @@ use core::cmp::Reverse;
 
 use minicbor::{Decode, Encode};
 
-use super::report::{Finding, Subject};
+use super::report::{Finding, RestoreReport, Subject};
 use crate::base::limits::RETURNED_ROWS;
 use crate::members::Hot;
-use crate::members::admission::{ADMISSION_NAMES, FormerMember, KeyStatus};
+use crate::members::admission::{FormerMember, KeyStatus};
 use crate::members::owner::OwnerChange;
 use crate::members::owner::key::OwnerKey;
 use crate::operator::operate::Decision;
@@ -31,7 +31,8 @@ use crate::{
     SettingChange, State,
 };
 
-const ADMISSION: &str = "cluster.admission";
+/// The settings that are applied again. They keep data private, which cannot wait for an admin.
+const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
 
 /// One step; see [`Operation::Recover`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -47,9 +48,8 @@ pub enum Recovery {
     Key(#[n(0)] NodeId, #[n(1)] KeyStatus),
     #[n(3)]
     Approvers(#[n(0)] Approvers),
-    /// Whether the network is closed.
     #[n(4)]
-    Admission(#[n(0)] bool),
+    Setting(#[n(0)] SettingChange),
     #[n(5)]
     Payout(#[n(0)] Payout, #[n(1)] Vec<PayoutRow>),
     /// As [`Operation::ReturnPayout`].
@@ -60,8 +60,12 @@ pub enum Recovery {
 impl State {
     /// Whether this state is that of `backup`, or came after it.
     pub fn continues(&self, backup: &Self) -> bool {
-        self.meta.cluster == backup.meta.cluster && self.meta.applied >= backup.meta.applied
-            || self.ancestors().contains(&backup.meta.cluster.genesis)
+        if self.meta.cluster == backup.meta.cluster {
+            return self.meta.applied >= backup.meta.applied;
+        }
+        // A first attempt may have restored an older backup, whose decisions would replace newer ones.
+        let is_older = |it: &RestoreReport| it.recovered_until_ms.unwrap_or(it.backup_ms) < backup.meta.stamp_ms;
+        self.ancestors().contains(&backup.meta.cluster.genesis) && !self.unconfirmed_restore().is_some_and(is_older)
     }
 
     /// The operations that follow the restore of this state. `later` [continues](State::continues) it, and `rows_of` reads
@@ -86,7 +90,7 @@ impl State {
         steps.extend(keys.into_iter().map(|(key, status)| Recovery::Key(key, status)));
         let approvers = later.meta.approvers.clone().filter(|list| self.meta.approvers.as_ref() != Some(list));
         steps.extend(approvers.map(Recovery::Approvers));
-        steps.extend((later.is_closed() != self.is_closed()).then_some(Recovery::Admission(later.is_closed())));
+        steps.extend(self.settings_changed_in(later).filter(|it| PRIVACY.contains(&&*it.key)).map(Recovery::Setting));
         let known: BTreeMap<_, _> = self.payouts.values().map(|it| ((&it.name, it.digest), it)).collect();
         for payout in later.payouts.values() {
             let known = known.get(&(&payout.name, payout.digest));
@@ -138,6 +142,11 @@ impl State {
             .collect()
     }
 
+    fn settings_changed_in(&self, later: &Self) -> impl Iterator<Item = SettingChange> + use<> {
+        let pairs = self.latest_settings().entries().into_iter().zip(later.latest_settings().entries());
+        pairs.filter(|(old, new)| old != new).map(|(_, (key, value))| SettingChange { key: key.into(), value })
+    }
+
     fn lost_changes(&self, later: &Self) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut lose = |subject, name: String| Finding::add(&mut findings, subject, false, name);
@@ -156,12 +165,8 @@ impl State {
         for paid in later.meta.compensated.0.iter().filter(|paid| !self.meta.compensated.0.contains(paid)) {
             lose(Subject::Compensations, format!("after round {}", paid.round));
         }
-        for ((key, old), (_, new)) in
-            self.latest_settings().entries().into_iter().zip(later.latest_settings().entries())
-        {
-            if old != new && key != ADMISSION {
-                lose(Subject::Settings, format!("{key} = {new}"));
-            }
+        for SettingChange { key, value } in self.settings_changed_in(later).filter(|it| !PRIVACY.contains(&&*it.key)) {
+            lose(Subject::Settings, format!("{key} = {value}"));
         }
         for slot in Slot::ALL.into_iter().filter(|slot| self.slot(*slot).row.active != later.slot(*slot).row.active) {
             lose(Subject::Policies, slot.to_string());
@@ -208,12 +213,9 @@ impl State {
                 decision.log_change(ChangeSubject::Approvers, from, list.describe(), fx);
                 (Subject::Approvers, format!("version {}", list.version), true)
             }
-            Recovery::Admission(is_closed) => {
-                let [open, closed] = ADMISSION_NAMES;
-                let value = if *is_closed { closed } else { open };
-                let change = SettingChange { key: ADMISSION.into(), value: value.into() };
-                let is_applied = self.change_settings(&[change], decision, fx).is_ok();
-                (Subject::Settings, format!("{ADMISSION} = {value}"), is_applied)
+            Recovery::Setting(change) => {
+                let is_applied = self.change_settings(core::slice::from_ref(change), decision, fx).is_ok();
+                (Subject::Settings, format!("{} = {}", change.key, change.value), is_applied)
             }
             Recovery::Payout(payout, rows) => {
                 (Subject::Payouts, payout.name.clone(), self.recover_payout(payout, rows, decision, fx))

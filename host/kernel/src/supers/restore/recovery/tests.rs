@@ -87,7 +87,7 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     replace_key(&mut later, 4, 3, 5);
     later.settle_rounds(1);
     later.operate("thief", Operation::Expel(id(2))).reply.unwrap();
-    let settings = [(ADMISSION, "invited"), ("round.grace_rounds", "9")];
+    let settings = [("cluster.admission", "invited"), ("payouts.hide_addresses", "true"), ("round.grace_rounds", "9")];
     let settings = settings.map(|(key, value)| SettingChange { key: key.into(), value: value.into() });
     later.operate("", Operation::ChangeSettings(settings.into())).reply.unwrap();
     later.state.meta.approvers = Some(Approvers { version: 3, ..Approvers::default() });
@@ -95,7 +95,7 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     world.restore_backup(9, Some(&later));
     let state = &world.state;
     assert_eq!((state.latest_key(&id(1)), state.check_key(&id(2))), (id(5), Err(AdmissionError::Expelled)));
-    assert!(state.is_closed() && state.next_approvers_version() == 4);
+    assert!(state.is_closed() && state.hides_payout_addresses() && state.next_approvers_version() == 4);
     let member = &state.members[&id(5)];
     assert_eq!((member.owner_key(), member.payout_address().unwrap().as_str()), (Some(id(OWNER)), "bank 2"));
     assert_eq!((member.hot.earned, member.paid_out()), (Points(0), later.state.members[&id(5)].paid_out()));
@@ -103,6 +103,19 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     assert_eq!(state.former_member(&id(3)).unwrap().payout_address.as_ref().unwrap().as_str(), "bank 3");
     assert_eq!(world.findings(false), [(Subject::Joins, 1), (Subject::Settings, 1)]);
     assert_eq!(close(&mut world, "march").1, rows);
+}
+
+#[test]
+fn a_restore_of_an_older_backup_does_not_continue_a_newer_one() {
+    let (older, mut newer) = (with_address(), with_address());
+    newer.settle_rounds(1);
+    for later in [None, Some(&newer)] {
+        let mut attempt = with_address();
+        attempt.now_ms = newer.now_ms + 1_000;
+        attempt.restore_backup(9, later);
+        assert!(attempt.state.continues(&older.state));
+        assert_eq!(attempt.state.continues(&newer.state), later.is_some());
+    }
 }
 
 #[test]
