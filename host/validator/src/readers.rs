@@ -88,14 +88,14 @@ impl Checker {
         }
     }
 
-    /// Whether the network is closed. Without an answer, the last one applies, or else the stored directory.
+    /// Notes the answer of a super, and returns whether the network is closed.
     fn update_closed(&mut self, answer: Option<bool>) -> bool {
         let listed = self.directory.borrow().as_ref().map(|directory| directory.closed);
         if answer.is_some() && answer != listed && answer != self.is_closed {
             self.stale.notify_one();
         }
         self.is_closed = answer.or(self.is_closed);
-        self.is_closed.or(listed).unwrap_or(true)
+        answer.unwrap_or_else(|| may_be_closed(self.is_closed, listed))
     }
 
     /// Asks the leader, and the other supers if it fails or is slow.
@@ -130,6 +130,11 @@ async fn call(
     Ok(((to, channel), answer.into_inner()))
 }
 
+/// Decides without a super. Either the last answer or the stored directory may be the newer one.
+fn may_be_closed(last_answer: Option<bool>, listed: Option<bool>) -> bool {
+    last_answer.max(listed).unwrap_or(true)
+}
+
 /// `may_read` is `None` if no super has answered.
 fn verdict(is_open: bool, may_read: Option<bool>) -> Result<(), Status> {
     match (is_open, may_read) {
@@ -138,5 +143,17 @@ fn verdict(is_open: bool, may_read: Option<bool>) -> Result<(), Status> {
             Err(Status::permission_denied("the network is closed, and this key is neither a member nor a validator"))
         }
         (false, None) => Err(Status::unavailable("the network is closed, and no super confirms who is a member")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_super_a_network_is_open_only_if_all_that_is_known_says_so() {
+        let (open, closed) = (Some(false), Some(true));
+        assert!(may_be_closed(open, closed) && may_be_closed(closed, open) && may_be_closed(None, None));
+        assert!(!may_be_closed(open, open) && !may_be_closed(None, open) && !may_be_closed(open, None));
     }
 }
