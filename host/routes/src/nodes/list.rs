@@ -212,20 +212,22 @@ pub async fn nodes(
     query.check()?;
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let observations = Observations::read(&app, caller)?;
-    let Some(order) = query.sort.as_deref().map(Order::parse).transpose()? else {
+    let order = query.sort.as_deref().map(Order::parse).transpose()?;
+    // The links of such a page can name any member, so a key gets a sorted page, without values if it asks for no order.
+    if order.is_none() && observations.only_about.is_none() {
         let seek = query.seek::<NodeId>()?;
         let freshness = app.await_freshness(query.level()).await?;
         let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
         return app.read_limited(freshness, &app.capacity.lists, read).await;
-    };
-    let page = SortedPage::new(order.is_descending, query.seek()?, limit);
+    }
+    let page = SortedPage::new(order.is_some_and(|order| order.is_descending), query.seek()?, limit);
     let freshness = app.await_freshness(query.level()).await?;
     let observations = Arc::new(observations);
     let add = {
         let observations = Arc::clone(&observations);
         move |page: &mut SortedPage, node: &NodeId, row: Row<'_>, state: &Cluster| {
             if query.matches(node, row, &observations, state) {
-                page.add(node, order.value(node, row, &observations, state));
+                page.add(node, order.and_then(|order| order.value(node, row, &observations, state)));
             }
         }
     };

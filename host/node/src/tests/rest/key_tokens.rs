@@ -94,6 +94,12 @@ async fn a_key_reads_about_itself_and_about_nobody_else() {
     }
     assert_eq!(get(&owner, "/v1/nodes/follower-1/badge.svg").await.headers["cache-control"], "no-store");
     assert_eq!(get(&stranger, "/v1/nodes").await.ok()["nodes"], json!([]));
+    for other in [id(2), id(3)] {
+        for side in ["after", "before"] {
+            let page = get(&owner, &format!("/v1/nodes?{side}=none-{other}")).await.ok();
+            assert!(page["next"].is_null() && page["previous"].is_null(), "links tell nothing about others: {page}");
+        }
+    }
     for name in ["jan", "feb"] {
         assert_eq!(get(&stranger, &format!("/v1/payouts/{name}/rows")).await.code(), "no_token");
     }
