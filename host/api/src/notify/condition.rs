@@ -7,6 +7,7 @@ use std::time::Duration;
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::members::warning::WarningCause;
+use kernel::points::address::PayoutAddress;
 use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
 
@@ -133,9 +134,12 @@ impl Condition {
         }
         // This is how an owner learns that a thief uses the key.
         if self.payout_address != before.payout_address {
-            let predicate = if self.payout_address.is_some() { "has a new" } else { "no longer has a" };
-            let address = self.payout_address.as_deref();
-            all.push(subject.notification(Kind::Alert, &format!("{predicate} payout address"), address));
+            let (predicate, detail) = match self.payout_address.as_deref() {
+                Some(PayoutAddress::HIDDEN) => ("has a hidden", Some("this watcher cannot see whether it changes")),
+                Some(address) => ("has a new", Some(address)),
+                None => ("no longer has a", None),
+            };
+            all.push(subject.notification(Kind::Alert, &format!("{predicate} payout address"), detail));
         }
         if self.is_retired {
             all.extend((!before.is_retired).then(|| subject.retired(None)));
@@ -214,6 +218,8 @@ mod tests {
         };
         assert!(texts(&with("mine"), &with("mine").without_problems()).is_empty());
         assert_eq!(texts(&with("theirs"), &with("mine")), ["node (00000000) has a new payout address: theirs"]);
+        let hidden = "node (00000000) has a hidden payout address: this watcher cannot see whether it changes";
+        assert_eq!(texts(&with(PayoutAddress::HIDDEN), &with("mine")), [hidden]);
         assert_eq!(texts(&Condition::default(), &with("mine")), ["node (00000000) no longer has a payout address"]);
     }
 }
