@@ -127,21 +127,25 @@ pub fn for_chat(text: &str) -> String {
     line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
 }
 
-/// The [`line()`] of a text that spreadsheet programs keep as text, because a `'` precedes whatever they would convert.
-/// They run a formula, and read `0012`, `1e5` and `1-2` as numbers or dates. In many countries they split at semicolons.
+/// The [`line()`] of a text with a `'` before whatever spreadsheet programs would run as a formula. In many countries they
+/// split at semicolons.
 pub fn for_spreadsheet(text: &str) -> String {
-    let text = line(text);
-    let is_number = text.contains(char::is_numeric) && !text.contains(|c: char| c.is_alphabetic() && !"eE".contains(c));
     let mut guarded = String::new();
-    for part in text.split_inclusive(';') {
-        let is_formula =
-            part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']);
-        if is_formula || (is_number && guarded.is_empty()) {
+    for part in line(text).split_inclusive(';') {
+        if part.trim_start_matches(|c: char| c.is_whitespace() || c == '"').starts_with(['=', '+', '-', '@']) {
             guarded.push('\'');
         }
         guarded.push_str(part);
     }
     guarded
+}
+
+/// Like [`for_spreadsheet`], but also guards `0012`, `1e5` and `1-2`, which would become numbers or dates. Other texts stay
+/// as they are, because scripts compare names such as `2027-01`.
+pub fn address_for_spreadsheet(address: &str) -> String {
+    let text = for_spreadsheet(address);
+    let is_number = text.contains(char::is_numeric) && !text.contains(|c: char| c.is_alphabetic() && !"eE".contains(c));
+    if is_number && !text.starts_with('\'') { format!("'{text}") } else { text }
 }
 
 /// The [`line()`] of a text, as content of HTML or as an attribute in double quotes.
@@ -199,12 +203,12 @@ mod tests {
         assert_eq!(for_chat("@all <!here> [a](b) &#64;channel"), "＠all ＜!here> ［a](b) ＆#64;channel");
         assert_eq!(for_html("<a href=\"&\">"), "&lt;a href=&quot;&amp;&quot;&gt;");
         assert_eq!(
-            ["=1+1", "+49", "-2", "@SUM(A1)", "\t=1", "a = 1"].map(for_spreadsheet),
-            ["'=1+1", "'+49", "'-2", "'@SUM(A1)", "' =1", "a = 1"]
+            ["=1+1", "+49", "-2", "@SUM(A1)", "\t=1", "1 = 1", "2027-01"].map(for_spreadsheet),
+            ["'=1+1", "'+49", "'-2", "'@SUM(A1)", "' =1", "1 = 1", "2027-01"]
         );
         assert_eq!(
-            ["0012345678", "1e5", "1-2", "x;=1+1;y", "x;\"=1\"", "0x11", "DE89 3704", ""].map(for_spreadsheet),
-            ["'0012345678", "'1e5", "'1-2", "x;'=1+1;y", "x;'\"=1\"", "0x11", "DE89 3704", ""]
+            ["0012345678", "1e5", "1-2", "+49", "x;=1+1;y", "x;\"=1\"", "0x11", "DE89 3704", ""].map(address_for_spreadsheet),
+            ["'0012345678", "'1e5", "'1-2", "'+49", "x;'=1+1;y", "x;'\"=1\"", "0x11", "DE89 3704", ""]
         );
     }
 }

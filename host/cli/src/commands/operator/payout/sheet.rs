@@ -43,7 +43,7 @@ impl Table<'_> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         writer.write_record(self.headings())?;
         for (address, line) in &self.sheet.lines {
-            let cells = self.cells(&plain::for_spreadsheet(address.as_str()), line);
+            let cells = self.cells(&plain::address_for_spreadsheet(address.as_str()), line);
             writer
                 .write_record(cells.iter().map(|cell| cell.as_str().map_or_else(|| cell.to_string(), String::from)))?;
         }
