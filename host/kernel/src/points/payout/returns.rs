@@ -54,6 +54,11 @@ impl Payout {
         self.returned.as_ref().is_some_and(|returned| returned.contains(position))
     }
 
+    /// Whether it has a row that is not returned.
+    pub fn has_paid(&self) -> bool {
+        self.returned_share().members < self.paid.members
+    }
+
     /// The number of returned rows, and their points.
     pub fn returned_share(&self) -> Share {
         self.returned.as_ref().map_or_else(Share::default, |returned| returned.share)

@@ -198,6 +198,10 @@ async fn a_close_is_refused_if_more_than_rounds_came_after_its_preview() {
     let body = confirmed(&rig).await;
     rig.settle(&[]).await;
     assert_eq!(close(&rig, body).await.status, StatusCode::CREATED);
+
+    rig.operate("POST", "/v1/payouts/b/returns", &json!({})).await.ok();
+    let shown = preview(&rig, json!({ "name": "c" })).await;
+    assert_eq!(column(&shown["changed_rows"], "address_change"), changes, "nothing was paid to these addresses");
 }
 
 #[tokio::test]

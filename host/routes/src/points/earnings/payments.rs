@@ -18,7 +18,7 @@ pub(super) fn payouts_between(state: &State, from_ms: u64, to_ms: u64) -> Vec<Pa
             found.push(payout.clone());
         }
         // The points of a returned payout wait for the next one.
-        if payout.returned_share().members < payout.paid.members {
+        if payout.has_paid() {
             paid_until_ms = payout.until_ms.unwrap_or(payout.time_ms);
         }
     }

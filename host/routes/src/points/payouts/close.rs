@@ -88,7 +88,10 @@ async fn preview(
     later: MembersAndPoints,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     app.require_level(request.clone().into_operation().level()).await?;
-    let last = |state: &Cluster| state.payouts.values().rev().find(|payout| payout.paid.members > 0).cloned();
+    // A payout may have been returned because of a wrong address, so it counts only if no other one has paid.
+    let last = |state: &Cluster| {
+        state.payouts.values().filter(|payout| payout.paid.members > 0).max_by_key(|payout| payout.has_paid()).cloned()
+    };
     let last_rows = match app.read(app.await_linearizable().await?, last).await?.body {
         Some(last) => Some(read_all_rows(app, &last).await?),
         None => None,

@@ -75,7 +75,7 @@ fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
     }
     let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.until_ms.unwrap_or(payout.time_ms));
     // A payout that was returned as a whole has paid nothing, so its period can be closed again.
-    let paid = state.payouts.values().filter(|payout| payout.returned_share() != payout.paid);
+    let paid = state.payouts.values().filter(|payout| payout.has_paid());
     match paid.max_by_key(|payout| end_ms(payout)).filter(|last| end_ms(last) > until_ms) {
         Some(last) => Err(refusal(
             &format!("the payout {} has paid what was earned before {}", last.name, format_utc(end_ms(last))),
