@@ -84,6 +84,7 @@ named_enum! {
         Empty = "empty",
         SimilarName = "similar_name",
         NoCutOff = "no_cut_off",
+        NoDigest = "no_digest",
         NoDecimals = "no_decimals",
         RoundedToZero = "rounded_to_zero",
         PriceNotKept = "price_not_kept",

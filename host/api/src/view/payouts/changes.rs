@@ -57,8 +57,8 @@ pub struct ClosePayoutBody {
 /// Something that an operator should know before closing or returning a payout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutWarning {
-    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_decimals`, `rounded_to_zero`, `price_not_kept`. About a
-    /// return: `same_address`, `other_owner`, `price_not_kept`.
+    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_digest`, `no_decimals`, `rounded_to_zero`,
+    /// `price_not_kept`. About a return: `same_address`, `other_owner`, `price_not_kept`.
     pub code: Cow<'static, str>,
     /// Sentences for people.
     pub text: String,

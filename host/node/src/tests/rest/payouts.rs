@@ -213,6 +213,11 @@ async fn a_preview_warns_of_likely_mistakes() {
     assert_eq!(warnings(json!({ "name": "a", "budget": "2" })).await, codes);
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));
+
+    let older = Rig::new().await;
+    older.propose(kernel::testing::raise_level(FeatureLevel::FIVE, older.group.now_ms())).await;
+    let shown = preview(&older, json!({ "name": "a" })).await;
+    assert_eq!(json!([shown["preview_digest"], column(&shown["warnings"], "code")]), json!([null, ["empty", "no_digest"]]));
 }
 
 #[tokio::test]

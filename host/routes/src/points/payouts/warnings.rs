@@ -3,7 +3,7 @@
 use api::kinds::PayoutWarningCode as Code;
 use api::period::Period;
 use api::view::PayoutWarning;
-use kernel::State as Cluster;
+use kernel::{FeatureLevel, State as Cluster};
 use kernel::base::format::pluralize;
 use kernel::members::Member;
 use kernel::points::amounts::{Basis, Sheet};
@@ -28,6 +28,11 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
              the next one, pay until {month}."
         );
         warnings.push(PayoutWarning::new(Code::NoCutOff, text));
+    }
+    if !state.has_level(FeatureLevel::SIX) {
+        let text = "Until all supers are upgraded, a close also pays addresses and compensations that change after this \
+                    preview, and the minimum applies per node. Check the rows before you send money.";
+        warnings.push(PayoutWarning::new(Code::NoDigest, text));
     }
     let waited = state.payouts.values().next_back().map_or(0, waiting_points);
     let fate = match (waiting_points(payout), waited) {
