@@ -93,7 +93,13 @@ impl Summary {
             RETIREMENT_TYPE => {
                 let RetirementPayload { cluster, sequence, expires_ms, node, reason } = parse(payload)?;
                 let rows = vec![node_row(node), ("reason", reason)];
-                Self::new("Retire a node permanently; this cannot be undone", rows, cluster, Some(sequence), expires_ms)
+                Self::new(
+                    "Retire a node permanently; its points need a payout address to be paid",
+                    rows,
+                    cluster,
+                    Some(sequence),
+                    expires_ms,
+                )
             }
             OWNER_TYPE => {
                 let OwnerPayload { cluster, sequence, expires_ms, node, owner } = parse(payload)?;

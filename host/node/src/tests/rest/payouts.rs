@@ -217,7 +217,10 @@ async fn a_preview_warns_of_likely_mistakes() {
     let older = Rig::new().await;
     older.propose(kernel::testing::raise_level(FeatureLevel::FIVE, older.group.now_ms())).await;
     let shown = preview(&older, json!({ "name": "a" })).await;
-    assert_eq!(json!([shown["preview_digest"], column(&shown["warnings"], "code")]), json!([null, ["empty", "no_digest"]]));
+    assert_eq!(
+        json!([shown["preview_digest"], column(&shown["warnings"], "code")]),
+        json!([null, ["empty", "no_digest"]])
+    );
 }
 
 #[tokio::test]

@@ -189,7 +189,8 @@ async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Pa
     let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
     let rows = view_rows(&app, &payout, start..end, None).await?;
     let line = |PayoutRowView { node, name, address, points, amount, returned, .. }| {
-        let (name, address) = (plain::for_spreadsheet(&name.unwrap_or_default()), plain::address_for_spreadsheet(&address));
+        let (name, address) =
+            (plain::for_spreadsheet(&name.unwrap_or_default()), plain::address_for_spreadsheet(&address));
         needed(&payout, [node, name, address, points.to_string(), amount.unwrap_or_default(), returned.to_string()])
     };
     let text = csv_file::lines((start == 0).then(|| needed(&payout, COLUMNS)), rows.into_iter().map(line))?;

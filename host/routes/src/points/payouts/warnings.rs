@@ -3,11 +3,11 @@
 use api::kinds::PayoutWarningCode as Code;
 use api::period::Period;
 use api::view::PayoutWarning;
-use kernel::{FeatureLevel, State as Cluster};
 use kernel::base::format::pluralize;
 use kernel::members::Member;
 use kernel::points::amounts::{Basis, Sheet};
 use kernel::points::payout::{Payout, PayoutRow};
+use kernel::{FeatureLevel, State as Cluster};
 
 /// Warnings about a planned payout that need no rows.
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {
