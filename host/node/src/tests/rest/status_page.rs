@@ -59,14 +59,14 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
 #[tokio::test]
 async fn a_suspect_round_counts_against_the_network_but_against_no_node() {
     let mut rig = Rig::new().await.with_followers(12).await;
-    rig.settle(&[]).await;
     rig.raise_level().await;
+    rig.settle(&[]).await;
     let (down, now_ms) = ([1, 2, 3, 4, 5, 6, 7, 8, 9], rig.group.now_ms());
     rig.settle_with(&down, now_ms, |report, state| report.guard_result = guard::evaluate(report, state)).await;
     let health = rig.read("/v1/followers/summary").await["health"].take();
     assert_eq!(health["text"], "The network seems to be mostly down: 3 of 12 nodes are up.");
-    assert_eq!(rig.read("/v1/days").await["up_percent"], 25.0);
-    assert_eq!(rig.read("/v1/nodes/follower-1/days").await["up_percent"], Value::Null);
+    assert_eq!(rig.read("/v1/days").await["up_percent"], 62.5, "12 and 3 of 12");
+    assert_eq!(rig.read("/v1/nodes/follower-1/days").await["up_percent"], 100.0);
 }
 
 #[tokio::test]
