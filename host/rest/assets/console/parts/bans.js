@@ -23,7 +23,7 @@ export function Bans({ status }) {
     By: (ban) => actor(ban.by),
     Ends: (ban) =>
       isInForce(ban) && roundMs
-        ? html`<span title="after round ${ban.until_round}">about ${end(ban.until_round)}</span>`
+        ? html`<span class="nowrap" title="after round ${ban.until_round}">about ${end(ban.until_round)}</span>`
         : NONE,
     State: (ban) => (isInForce(ban) ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`),
   };

@@ -137,7 +137,9 @@ function Payouts({ node }) {
 function Member({ node, round, hasChecks }) {
   const path = `v1/nodes/${node.node}`;
   const history = useResource(path, { load: readRounds, gapMs: 1_000 });
-  const forecast = useResource(`${path}/forecast`, { gapMs: 30_000 });
+  // The medians take a pass over all nodes, so they are read often only while this node's uptime falls.
+  const gapMs = node.cause || node.ban ? 5_000 : 30_000;
+  const forecast = useResource(`${path} ${gapMs}`, { load: () => get(`${path}/forecast`), gapMs });
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
   const explanation = useExplanation(node, round);
   const { advice = [], last_incident: incident } = explanation.data ?? {};
