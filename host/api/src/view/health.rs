@@ -21,7 +21,7 @@ pub enum HealthState {
     Degraded,
     /// Less than half of them serve.
     Down,
-    /// This super has no current data, or at least half of the nodes were not observed.
+    /// This super has no current data, or over a quarter of the nodes were not observed.
     #[default]
     Unknown,
     /// There are no nodes.
@@ -58,7 +58,8 @@ impl NetworkHealth {
         if nodes == 0 {
             return verdict(HealthState::Empty, "The network has no nodes.".into(), None);
         }
-        if 2 * counts.unknown >= nodes {
+        let is_surely_down = 100 * (up + counts.unknown) < DEGRADED_PERCENT * nodes;
+        if 4 * counts.unknown > nodes && !is_surely_down {
             let text = format!(
                 "The state of the network is unknown: the last round has no result for {}.",
                 of_all(counts.unknown)
@@ -113,7 +114,8 @@ mod tests {
             (text((0, 0, 0), None, None, false), "is down: 0 of 10 nodes are up."),
             (text((10, 0, 0), Some(10), unchecked, false), "is degraded: 10 of 10 nodes are up, and the pool is old."),
             (text((10, 0, 0), Some(10), no_leader, false), "is unknown: the super has no leader."),
-            (text((4, 6, 0), None, None, false), "is unknown: the last round has no result for 6 of 10 nodes."),
+            (text((1, 3, 0), None, None, false), "seems to be mostly down: 1 of 10 nodes is up."),
+            (text((7, 3, 0), None, None, false), "is unknown: the last round has no result for 3 of 10 nodes."),
             (text((0, 0, 10), None, None, false), "has no nodes."),
         ] {
             assert!(found.ends_with(end), "{found}");

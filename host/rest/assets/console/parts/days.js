@@ -62,7 +62,7 @@ function Days({ path, kind, children }) {
   const rounds = days.reduce((sum, { up, down, out }) => sum + up + down + out, 0);
   const total =
     share != null &&
-    html`<span>Up in <strong>${percent(share)}</strong> of ${count(rounds, kind.unit)}, with bans</span>`;
+    html`<span>Up in <strong>${percent(share)}</strong> of ${count(rounds, `known ${kind.unit}`)}, with bans</span>`;
   return html`<${Card} title="Last 90 days" actions=${total}>
     <${Loaded} from=${resource}>${(data) => html`<${Bars} days=${data.days} ...${kind} />`}<//>
     ${children}
