@@ -9,6 +9,11 @@ use super::{MARKUP, ROW, admin_token, api_of, node_field};
 
 const STALE: &str = "3 days behind, limit 6 h";
 
+fn preview_notice(tab: &mut Tab) -> String {
+    tab.see(".preview .notice", "");
+    tab.0.evaluate("document.querySelector('.preview').textContent").unwrap().to_string()
+}
+
 #[test]
 fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     let Some(mut tab) = Tab::start() else { return };
@@ -41,9 +46,7 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
         // On a loaded machine, a trial can time out.
         until(result, || {
             tab.click(".preview button", "Try");
-            tab.see(".preview .notice", node);
-            let shown = tab.0.evaluate("document.querySelector('.preview .notice').textContent").unwrap();
-            shown.as_str()?.contains(result).then_some(())
+            preview_notice(&mut tab).contains(result).then_some(())
         });
     }
     assert!(get(&site.api, "/v1/policies")["slots"]["check"].is_null(), "a trial stages nothing");
@@ -54,8 +57,18 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.click(".steps button", "Observe…");
     tab.confirm("checks.mode: off → observe", "look first");
     tab.see(".steps", "1 passed, 1 failed");
-    tab.click(".steps button", "Enforce…");
-    tab.confirm("1 of 2 members would no longer be up: 1 failed its last check", "pay for service");
+    // The preview counts only the results of trusted rounds, and it does not change while it is open.
+    let count = "1 of 2 members would no longer be up: 1 failed its last check";
+    until(count, || {
+        tab.click(".steps button", "Enforce…");
+        if preview_notice(&mut tab).contains(count) {
+            return Some(());
+        }
+        tab.click("dialog button", "Cancel");
+        tab.wait_for("!document.querySelector('dialog')");
+        None
+    });
+    tab.confirm(count, "pay for service");
     tab.see("h2", "Checks are enforced");
     tab.assert_no_problems(&[]);
 }

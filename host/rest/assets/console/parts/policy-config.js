@@ -74,8 +74,9 @@ function KeyField({ about, value, isActive, onChange }) {
     <span>
       <span class="mono">${key}</span>
       <small class="muted">
-        ${withCode(capitalize(meaning))}.${now && ` Now ${about.value}${readable ? ` (${readable})` : ""}, default ${about.default}.`}
+        ${withCode(capitalize(meaning))}.
       </small>
+      ${now && html`<small class="muted">Now ${about.value}${readable && ` (${readable})`}, default ${about.default}.</small>`}
     </span>
     ${input}
   </label>`;
