@@ -198,7 +198,7 @@ mod tests {
     const B: &str = "8a88e3dd00000000000000000000000000000000000000000000000000000000";
 
     fn find(text: &str) -> Result<NodeId, Failure> {
-        let nodes = [(B, "twin"), (A, "follower-1"), (B, "twin")].map(|(key, name)| (key.into(), Some(name.into())));
+        let nodes = [(A, "follower-1"), (B, "twin"), ("11", "twin")].map(|(key, name)| (key.into(), Some(name.into())));
         find_among(text, nodes.into(), "nodes")
     }
 
