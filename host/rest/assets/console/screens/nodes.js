@@ -1,7 +1,7 @@
 // The table of all nodes. Only the rows in view are in the document.
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
-import { NONE, count, nodeName, number, percent, roundTrip, short, splitList, time } from "../lib/format.js";
+import { NONE, compareTexts, count, nodeName, number, percent, roundTrip, short, splitList, time } from "../lib/format.js";
 import { reload, status } from "../lib/live.js";
 import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
@@ -28,7 +28,6 @@ const ROW_HEIGHT = 40;
 const SPARE_ROWS = 6;
 const ROLES = ["follower", "super", "validator", "bootstrap"];
 const OUTCOMES = ["failed", "unknown", "passed"];
-const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
 
 const hasChecks = () => Boolean(status.get().data?.service_checks);
 

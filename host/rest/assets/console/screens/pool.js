@@ -1,7 +1,7 @@
 // The checked endpoints that may get traffic.
 
 import { html } from "../vendor/preact.js";
-import { NONE, count, number, time } from "../lib/format.js";
+import { NONE, compareTexts, count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { Card, Facts, Loaded, Notice, Page, Search, Select, Stat, code, nodeLink } from "../parts/basics.js";
@@ -22,7 +22,6 @@ const COLUMNS = {
   "Server name": (entry) => entry.server_name ?? NONE,
   Class: (entry) => entry.class,
 };
-const compareTexts = new Intl.Collator("en", { numeric: true }).compare;
 
 function StateNotice({ pool }) {
   if (pool.state === "off") {
