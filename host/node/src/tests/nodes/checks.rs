@@ -191,7 +191,7 @@ async fn enforced_checks_decide_who_is_paid_survive_a_faulty_component_and_pass_
     let is_down = |state: &State| (state.members.get(&broken)?.hot.presence == Presence::Down).then_some(());
     until(&super_1, "a failed check", is_down).await;
     assert!(result(&followers[1], CheckOutcome::Failed, "answered 503").await.checks.unwrap().is_enforced);
-    status(&followers[1], |status| status.warning.as_ref().is_some_and(|warning| warning.text.contains("service")))
+    status(&followers[1], |status| status.warning.as_ref().is_some_and(|warning| warning.text.contains("checks")))
         .await;
     all_earn(&super_1, &followers[..1], 0).await;
     assert_eq!(group(&super_1).read(|state| earned(state, broken)), 0);
