@@ -32,6 +32,14 @@ impl Export {
             count => (1..=count).map(|number| numbered(path, number)).collect(),
         };
         let old = if self.format == FileFormat::Safe { safe_files(path).map_err(failed(path))? } else { Vec::new() };
+        // An export numbers its files without a gap, so `2027-10.csv` beside `2027.csv` may be that of another payout.
+        let series: Vec<_> = (1..).map(|number| numbered(path, number)).take_while(|file| old.contains(file)).collect();
+        if let Some(other) = old.iter().find(|file| *file != path && !series.contains(file)) {
+            let hint = "remove it if it is one, or name another file with --out-file";
+            return Err(
+                Failure::new("this file may be part of an earlier export", hint).at(other.display().to_string())
+            );
+        }
         if let Some(path) = paths.iter().chain(&old).find(|path| !self.force && path.exists()) {
             let failure = Failure::new("the file exists already", "name another file, or replace it with --force");
             return Err(failure.at(path.display().to_string()));

@@ -143,4 +143,7 @@ fn no_file_of_an_earlier_export_for_safe_stays() {
     assert!(write(1, false).is_err());
     assert_eq!([2, 1, 2].map(|count| write(count, true).unwrap()), [1, 2, 1]);
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), others.len() + 2);
+    let october = folder.path().join("pay-10.csv");
+    std::fs::write(&october, SAFE_HEADER).unwrap();
+    assert!(write(1, true).is_err() && october.exists());
 }
