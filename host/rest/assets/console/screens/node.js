@@ -184,7 +184,7 @@ function Member({ node, round, hasChecks }) {
       <//>
       <${Card} title="Uptime">
         <${Loaded} from=${forecast}>
-          ${({ uptime }) => html`<${Table} rows=${uptime} columns=${UPTIME_COLUMNS} essential=${Object.keys(UPTIME_COLUMNS)} none="No round has been counted yet." />`}
+          ${({ uptime }) => html`<${Table} rows=${uptime} columns=${UPTIME_COLUMNS} none="No round has been counted yet." />`}
         <//>
         <${Facts} of=${{ "Risk of going down within 24 h": percent(node.down_24h_percent) }} />
       <//>
