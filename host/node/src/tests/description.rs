@@ -77,9 +77,10 @@ const CLUSTER: &str = "^[a-z0-9-]{1,32}#[0-9a-fA-F]{32}$";
 
 /// Formats the description as JSON.
 pub fn openapi_text(api: &OpenApi) -> String {
-    let mut text = api.to_pretty_json().unwrap_or_default();
-    text.push('\n');
-    text
+    // utoipa keeps the extensions of a route in a hash map, so their order differs from run to run.
+    let (right, key) = (r#"        "x-right": "read""#, r#"        "x-key-token": true"#);
+    let text = api.to_pretty_json().unwrap_or_default();
+    text.replace(&format!("{right},\n{key}"), &format!("{key},\n{right}")) + "\n"
 }
 
 /// The description of the routes of all roles.
