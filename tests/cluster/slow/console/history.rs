@@ -21,7 +21,8 @@ fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
     tab.wait_for("!document.querySelector('.card .notice')");
 
     site.run_ok(&["payout", "close", "first"]);
-    tab.see(".facts", "A payout period needs35 d");
+    // The number of rounds follows from their measured rate.
+    tab.wait_for("/A payout period needs3[45] d/.test(document.querySelector('main').textContent)");
     tab.see(".card .notice", "Set history.max_bytes = ");
     tab.use_phone();
     tab.see_without_overflow(&site.api, "", ".notice", "its first rounds cannot be audited");

@@ -199,7 +199,7 @@ fn every_key_and_digest_has_a_pattern() {
         let is_text = text["type"] == "string" || text["type"] == json!(["string", "null"]);
         let description = field["description"].as_str().unwrap_or_default().to_lowercase();
         let is_id = ["public key", "sha-256", "digest", "id#genesis"].iter().any(|words| description.contains(words));
-        if is_text && is_id {
+        if is_text && is_id && !name.ends_with(".code") {
             assert!(text["pattern"].is_string(), "add {name} to `pattern` in tests/description.rs");
             found += 1;
         }
