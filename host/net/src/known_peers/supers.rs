@@ -74,7 +74,9 @@ impl KnownData {
         let mut next = self.supers.clone().unwrap_or_default();
         let is_same_cluster = next.cluster == list.cluster;
         let index = list.index.unwrap_or(next.index);
-        if is_same_cluster && index < next.index && (next.is_confirmed || !list.is_live) {
+        // A damaged file can have an index without its list. Any list is better than none.
+        let is_outdated = is_same_cluster && index < next.index && (next.is_confirmed || !list.is_live);
+        if is_outdated && !self.listed().is_empty() {
             return false;
         }
         (next.index, next.is_confirmed) = (index, next.is_confirmed || list.is_live);
