@@ -215,6 +215,17 @@ mod tests {
     }
 
     #[test]
+    fn an_older_directory_replaces_a_damaged_list() {
+        let dir = tempfile::tempdir().unwrap();
+        start(dir.path(), &[]).learn_supers(&list(9, &[1, 2]));
+        let file = dir.path().join(FILE);
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("\"listed", "\"liqted")).unwrap();
+        let known = start(dir.path(), &[]);
+        known.learn_supers(&SuperList { is_live: false, ..list(8, &[1, 2]) });
+        assert_eq!(known.supers(), [1, 2].map(at));
+    }
+
+    #[test]
     fn a_removed_super_is_neither_dialled_nor_trusted_until_it_is_added_again() {
         let dir = tempfile::tempdir().unwrap();
         let by_name = PeerAddress { key: None, host: "three.test".into(), port: 7001 };
