@@ -50,10 +50,9 @@ pub(super) struct StoredSupers {
 
 impl KnownData {
     fn listed(&self) -> Vec<PeerAddress> {
-        match &self.supers {
-            Some(stored) => stored.listed.iter().filter_map(|entry| parse_address(entry).ok()).collect(),
-            None => self.directory_supers.clone(),
-        }
+        let stored = self.supers.iter().flat_map(|stored| &stored.listed);
+        let listed: Vec<PeerAddress> = stored.filter_map(|entry| parse_address(entry).ok()).collect();
+        if listed.is_empty() { self.directory_supers.clone() } else { listed }
     }
 
     /// The key that a node must prove at an address: the one in the entry, or the first one seen there.
@@ -105,7 +104,7 @@ impl KnownPeers {
         self.changes.send_replace(());
     }
 
-    /// Sets the supers of the directory in the data folder. They apply as long as no list is stored.
+    /// Sets the supers of the directory in the data folder. They apply as long as no readable list is stored.
     pub fn set_directory_supers(&self, supers: Vec<PeerAddress>) {
         self.lock().directory_supers = supers;
         self.changes.send_replace(());
@@ -220,6 +219,9 @@ mod tests {
         start(dir.path(), &[]).learn_supers(&list(9, &[1, 2]));
         let file = dir.path().join(FILE);
         std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("\"listed", "\"liqted")).unwrap();
+        let known = start(dir.path(), &[]);
+        known.set_directory_supers(vec![at(1)]);
+        assert_eq!(known.supers(), [at(1)]);
         let known = start(dir.path(), &[]);
         known.learn_supers(&SuperList { is_live: false, ..list(8, &[1, 2]) });
         assert_eq!(known.supers(), [1, 2].map(at));
