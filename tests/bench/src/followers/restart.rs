@@ -22,13 +22,14 @@ const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 /// Returns whether all targets were met. Each super may use `cores` from the moment at which its API answers.
 pub(super) fn measure(options: &Options, group: &mut [SuperProcess], count: u64, cores: f64) -> Result<bool> {
     let round = Duration::from_millis(options.round_ms);
+    // A super applies its log after it starts, so earlier rounds can look new. The one in progress may still be settled.
+    let mut settled = group.first().context("no super")?.settled()? + 1;
     group.iter_mut().for_each(|node| node.process.end());
     // By then, every follower has noticed the loss.
     std::thread::sleep(round);
     group.iter_mut().try_for_each(|node| node.start_again(options.binary.as_deref()))?;
     let (first, is_over) = (group.first().context("no super")?, &AtomicBool::new(false));
-    let mut settled = 0;
-    try_until(ATTACH_TIMEOUT, "the supers to start", || Ok(first.settled().map(|round| settled = round).is_ok()))?;
+    try_until(ATTACH_TIMEOUT, "the supers to start", || Ok(first.settled().is_ok()))?;
     println!("\nrestart with {cores} cores for each super");
     let (since, mut down, mut is_back) = (Instant::now(), 0, false);
     std::thread::scope(|scope| {
