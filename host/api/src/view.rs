@@ -90,7 +90,7 @@ pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
-    ReliabilityView, UptimeView,
+    ReliabilityView, ShareWithBans, UptimeView,
 };
 pub use restore::{ChangesAfterBackup, RestoreStatus, RestoreView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};

@@ -41,6 +41,8 @@ use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
 use supernode::refused_members::RefusedMembers;
 
+use crate::rounds::days::{DailyPresence, expected_rounds};
+
 /// Short access to a state that may change between two calls.
 pub trait ReadState {
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
@@ -121,6 +123,8 @@ pub fn explain(
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
+    let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
+    let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     // In a suspect round, the ban policy sees only the members that answered.
     let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
@@ -203,7 +207,7 @@ pub fn explain(
                 pool_return_round: pool_return.map(|round| round.0),
                 ..situation_of((&node, &member), settled, outlook, caller, state)
             },
-            reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), state),
+            reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), with_bans, state),
             ban_rounds: stored.ban_rounds,
             last_incident: stored.incident.map(Into::into),
             cause: None,

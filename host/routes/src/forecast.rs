@@ -13,6 +13,7 @@ use crate::forecast::fit::StoredHours;
 use crate::nodes::no_member;
 use crate::path::PathParam;
 use crate::response::ReadResponse;
+use crate::rounds::days::DailyPresence;
 
 /// Returns a follower's uptime beside the network's median, and its chance of going down.
 #[utoipa::path(get, path = "/v1/nodes/{node}/forecast", tag = "read",
@@ -23,8 +24,11 @@ pub async fn node_forecast(
     PathParam(node): PathParam<NodeId>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<NodeForecast>, Problem> {
-    let read = app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, move |state| {
-        let figures = ReliabilityView::of(state.members.get(&node).ok_or_else(|| no_member(&node, state))?, state);
+    let freshness = app.await_freshness(query.level()).await?;
+    let with_bans = DailyPresence::of_member(&app, freshness, node).await?.body.total;
+    let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
+        let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
+        let figures = ReliabilityView::of(member, with_bans, state);
         Ok(NodeForecast { sentences: figures.sentences(), figures })
     });
     read.await?.transpose()

@@ -91,12 +91,6 @@ pub struct ReliabilityColumns {
     pub uptime_day_percent: Option<Percent>,
     /// The same on this day (UTC) and the 30 before.
     pub uptime_month_percent: Option<Percent>,
-    /// Rounds up as a share of all rounds since it joined, with bans, in this hour and the one before.
-    pub served_hour_percent: Option<Percent>,
-    /// The same in this hour and the 24 before.
-    pub served_day_percent: Option<Percent>,
-    /// The same on this day (UTC) and the 30 before.
-    pub served_month_percent: Option<Percent>,
     /// Failures and forecast.
     #[serde(flatten)]
     pub forecast: ForecastColumns,
@@ -110,15 +104,10 @@ impl ReliabilityColumns {
         }
         let [uptime_hour_percent, uptime_day_percent, uptime_month_percent] =
             state.uptimes(member).map(|uptime| uptime.millionths().map(Percent));
-        let [served_hour_percent, served_day_percent, served_month_percent] =
-            state.served(member).map(|served| served.millionths().map(Percent));
         Self {
             uptime_hour_percent,
             uptime_day_percent,
             uptime_month_percent,
-            served_hour_percent,
-            served_day_percent,
-            served_month_percent,
             forecast: ForecastColumns::of(member, state),
         }
     }
@@ -142,32 +131,34 @@ pub struct UptimeView {
     pub percent: Option<Percent>,
     /// The median of the nodes in the queue.
     pub median_percent: Option<Percent>,
-    /// All rounds of the period since the node joined, also those of bans and those in which it had no fair chance.
-    #[serde(default)]
-    #[schema(required = true)]
-    pub rounds_all: u32,
-    /// Share of all these rounds in which it answered; null if there are none.
-    pub served_percent: Option<Percent>,
 }
 
 impl UptimeView {
     fn sentence(&self) -> String {
         let (length, up) = (format_duration(self.length_ms), self.rounds_up);
-        let (counted, all) = (up.saturating_add(self.rounds_down), rounds(self.rounds_all.into()));
-        let served = self.served_percent.filter(|_| self.rounds_all > counted);
-        let with_bans =
-            served.map(|served| format!(" With bans it is {served} ({up} of all {all}).")).unwrap_or_default();
         let Some(percent) = self.percent else {
-            return format!("No round of the last {length} counts for this node's uptime.{with_bans}");
+            return format!("No round of the last {length} counts for this node's uptime.");
         };
-        let of = if served.is_some() {
-            pluralize(&counted, "counted round", "counted rounds")
-        } else {
-            format!("all {all}")
-        };
+        let counted = rounds(up.saturating_add(self.rounds_down).into());
         let median = self.median_percent.map(|median| format!("; the network's median is {median}"));
-        format!("Uptime in the last {length} is {percent} ({up} of {of}){}.{with_bans}", median.unwrap_or_default())
+        format!(
+            "Uptime in the last {length} is {percent} ({up} of {counted} without bans){}.",
+            median.unwrap_or_default()
+        )
     }
+}
+
+/// The sum of the last 90 days. Bans count as not up. Rounds without a fair chance to answer do not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ShareWithBans {
+    /// Number of days that have such rounds.
+    pub days: u64,
+    /// Rounds up.
+    pub rounds_up: u64,
+    /// Rounds up, down, or outside of the queue.
+    pub rounds: u64,
+    /// `rounds_up` in per cent of `rounds`.
+    pub percent: Percent,
 }
 
 /// How reliable a follower was, and how likely it is to go down.
@@ -175,6 +166,8 @@ impl UptimeView {
 pub struct ReliabilityView {
     /// Uptime over an hour, a day and a month; empty until the cluster has counted a round, and for a retired node.
     pub uptime: Vec<UptimeView>,
+    /// The `total` of `/v1/nodes/{node}/days`; null without data.
+    pub with_bans: Option<ShareWithBans>,
     /// Failures and forecast.
     #[serde(flatten)]
     pub forecast: ForecastColumns,
@@ -184,22 +177,21 @@ pub struct ReliabilityView {
 
 impl ReliabilityView {
     /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
-    pub fn of(member: &Member, state: &State) -> Self {
+    pub fn of(member: &Member, with_bans: Option<ShareWithBans>, state: &State) -> Self {
         let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
         let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
-        let figures = state.uptimes(member).into_iter().zip(state.served(member)).zip(state.median_uptimes());
-        let uptime = periods.zip(figures).map(|((period, start_ms), ((uptime, served), median))| UptimeView {
+        let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
+        let uptime = periods.zip(figures).map(|((period, start_ms), (uptime, median))| UptimeView {
             period: period.into(),
             length_ms: state.meta.settled_ms.saturating_sub(start_ms),
             rounds_up: uptime.up,
             rounds_down: uptime.down,
             percent: uptime.millionths().map(Percent),
             median_percent: median.map(Percent),
-            rounds_all: served.up.saturating_add(served.down),
-            served_percent: served.millionths().map(Percent),
         });
         Self {
             uptime: uptime.collect(),
+            with_bans,
             forecast: ForecastColumns::of(member, state),
             no_forecast: state.forecast(member).err().map(|reason| reason.name().into()),
         }
@@ -210,6 +202,10 @@ impl ReliabilityView {
         let mut sentences: Vec<String> = self.uptime.iter().map(UptimeView::sentence).collect();
         // In a young cluster, several periods are the same.
         sentences.dedup();
+        sentences.extend(self.with_bans.map(|share| {
+            let (days, all) = (pluralize(&share.days, "day", "days"), rounds(share.rounds));
+            format!("With bans, it was up in {} ({} of {all} on {days}).", share.percent, share.rounds_up)
+        }));
         let ForecastColumns { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent } = self.forecast;
         sentences.extend(failures_7d.map(|failures| {
             let failures = pluralize(&failures, "failure", "failures");

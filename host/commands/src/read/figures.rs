@@ -11,17 +11,12 @@ pub struct Figure {
     read: fn(&ReliabilityColumns) -> Option<String>,
 }
 
-/// The heading of a share names its denominator: the rounds that count for the uptime, or all rounds with bans.
-const FIGURES: [Figure; 10] = [
+/// The heading of a share names its denominator: the rounds that count for the uptime, which leave out bans.
+const FIGURES: [Figure; 7] = [
     Figure {
         name: "uptime_hour_percent",
         heading: "up/counted 1 h",
         read: |node| node.uptime_hour_percent.map(|share| share.to_string()),
-    },
-    Figure {
-        name: "served_hour_percent",
-        heading: "up/all 1 h",
-        read: |node| node.served_hour_percent.map(|share| share.to_string()),
     },
     Figure {
         name: "uptime_day_percent",
@@ -29,19 +24,9 @@ const FIGURES: [Figure; 10] = [
         read: |node| node.uptime_day_percent.map(|share| share.to_string()),
     },
     Figure {
-        name: "served_day_percent",
-        heading: "up/all 24 h",
-        read: |node| node.served_day_percent.map(|share| share.to_string()),
-    },
-    Figure {
         name: "uptime_month_percent",
         heading: "up/counted 30 d",
         read: |node| node.uptime_month_percent.map(|share| share.to_string()),
-    },
-    Figure {
-        name: "served_month_percent",
-        heading: "up/all 30 d",
-        read: |node| node.served_month_percent.map(|share| share.to_string()),
     },
     Figure {
         name: "failures_7d",

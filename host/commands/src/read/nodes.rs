@@ -231,19 +231,14 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
 
 /// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
 fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
-    let shown = [
-        "uptime_day_percent",
-        "served_day_percent",
-        "failures_7d",
-        "down_6h_percent",
-        sort.unwrap_or_default().trim_start_matches('-'),
-    ];
+    let shown =
+        ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
     let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
     let has_checks = nodes.iter().any(|node| node.check.is_some());
     headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
-    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream", "up/counted 24 h"]);
+    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
     for node in nodes {
         let cells = [
             field(&node.name),
@@ -310,14 +305,12 @@ pub fn node_text(detail: &NodeDetail) -> String {
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
     rows.extend(checks::node_rows(detail));
     let shares = &node.reliability;
-    for (period, uptime, served) in [
-        ("uptime 1 h", shares.uptime_hour_percent, shares.served_hour_percent),
-        ("uptime 24 h", shares.uptime_day_percent, shares.served_day_percent),
-        ("uptime 30 d", shares.uptime_month_percent, shares.served_month_percent),
+    for (period, uptime) in [
+        ("uptime 1 h", shares.uptime_hour_percent),
+        ("uptime 24 h", shares.uptime_day_percent),
+        ("uptime 30 d", shares.uptime_month_percent),
     ] {
-        let uptime = uptime.map(|share| format!("{share} of counted rounds"));
-        let served = served.map(|share| format!("{share} of all rounds, with bans"));
-        rows.extend(uptime.into_iter().chain(served).reduce(|a, b| format!("{a}; {b}")).map(|text| (period, text)));
+        rows.extend(uptime.map(|share| (period, format!("{share} of rounds without bans"))));
     }
     let figures =
         known_figures(std::slice::from_ref(node), |name| name.starts_with("failures") || name.starts_with("down"));
@@ -397,7 +390,7 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
     #[test]
     fn a_banned_node_begins_with_the_cause_and_has_no_empty_rows() {
         let reason = Some(String::from("4 strikes"));
-        let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75, "served_day_percent": 50 })).unwrap();
+        let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75 })).unwrap();
         let (version, software) = (Some("0.1".into()), Some("0.6.0".into()));
         let detail = NodeDetail {
             node: NodeView {
@@ -434,7 +427,7 @@ version       0.6.0
 protocol      0.1
 stream open   no
 in the queue  no
-uptime 24 h   75 % of counted rounds; 50 % of all rounds, with bans
+uptime 24 h   75 % of rounds without bans
 ",
         );
     }

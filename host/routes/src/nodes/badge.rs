@@ -59,8 +59,9 @@ pub async fn node_badge(
         "down" | "banned" | "suspended" | "expelled" => "#b3202c",
         _ => "#7d5600",
     };
-    let period = pluralize(&days.days_with_data, "day", "days");
-    let share = days.up_percent.map(|share| (format!("up in {share} of rounds, {period}"), GREY));
+    let share = days
+        .total
+        .map(|total| (format!("up in {} of rounds, {}", total.percent, pluralize(&total.days, "day", "days")), GREY));
     let image = draw([(name, "#2b3340"), (word.to_owned(), color)].into_iter().chain(share));
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };

@@ -27,14 +27,13 @@ enum SortField {
     LastAnswer,
     /// The uptime in the period with this index.
     Uptime(usize),
-    Served(usize),
     Failures,
     /// The chance for the horizon with this index.
     Forecast(usize),
 }
 
 /// The fields, with their names in the list.
-const FIELDS: [(&str, SortField); 16] = [
+const FIELDS: [(&str, SortField); 13] = [
     ("name", SortField::Name),
     ("role", SortField::Role),
     ("standing", SortField::Standing),
@@ -44,9 +43,6 @@ const FIELDS: [(&str, SortField); 16] = [
     ("uptime_hour_percent", SortField::Uptime(0)),
     ("uptime_day_percent", SortField::Uptime(1)),
     ("uptime_month_percent", SortField::Uptime(2)),
-    ("served_hour_percent", SortField::Served(0)),
-    ("served_day_percent", SortField::Served(1)),
-    ("served_month_percent", SortField::Served(2)),
     ("failures_7d", SortField::Failures),
     ("down_1h_percent", SortField::Forecast(0)),
     ("down_6h_percent", SortField::Forecast(1)),
@@ -84,10 +80,6 @@ impl Order {
             SortField::Uptime(period) => member
                 .filter(|member| member.retirement().is_none())
                 .and_then(|member| state.uptimes(member).get(period)?.millionths())
-                .map(|share| SortValue::Number(share.into())),
-            SortField::Served(period) => member
-                .filter(|member| member.retirement().is_none())
-                .and_then(|member| state.served(member).get(period)?.millionths())
                 .map(|share| SortValue::Number(share.into())),
             SortField::Failures => member
                 .and_then(|member| state.past(member))

@@ -1,10 +1,13 @@
 //! Presence by day, for the bars of a status page: of the network, and of one member.
 
+use std::ops::RangeInclusive;
+
 use api::problem::Problem;
 use api::text::format_utc;
-use api::view::Percent;
+use api::view::{Percent, ShareWithBans};
 use axum::extract::State;
 use kernel::State as Cluster;
+use kernel::members::Member;
 use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;
@@ -23,10 +26,8 @@ const DAY_MS: u64 = 86_400_000;
 pub struct DailyPresence {
     /// All 90 days, oldest first. The last one is today by the cluster's time.
     pub days: Vec<DayView>,
-    /// Number of days that have an `up_percent`.
-    pub days_with_data: u64,
-    /// The sum of `up`, in per cent of the sums of `up`, `down` and `out`; null without data.
-    pub up_percent: Option<Percent>,
+    /// The sum of these days; null without data.
+    pub total: Option<ShareWithBans>,
 }
 
 /// The rounds of one day. For the network, each round counts once for each member.
@@ -42,14 +43,14 @@ pub struct DayView {
     pub down: u64,
     /// Rounds outside of the queue, as after a ban or a goodbye. The time after a retirement or an expulsion is left out.
     pub out: u64,
-    /// Rounds without a fair chance to answer. For one member, also suspect rounds in which it was down.
+    /// Rounds without a fair chance to answer. For one member, also its suspect rounds.
     pub unknown: u64,
     /// `up` in per cent of `up`, `down` and `out`; null if there is no data.
     pub up_percent: Option<Percent>,
 }
 
 impl DailyPresence {
-    fn of(stored: &[PresenceDay], now_ms: u64) -> Self {
+    pub(crate) fn of(stored: &[PresenceDay], now_ms: u64) -> Self {
         let today = now_ms / DAY_MS;
         let view = |day: u64| {
             let stored = stored.iter().find(|stored| stored.day == day).copied().unwrap_or_default();
@@ -66,9 +67,11 @@ impl DailyPresence {
             }
         };
         let days: Vec<DayView> = (today.saturating_sub(PRESENCE_DAYS - 1)..=today).map(view).collect();
-        let (up, all) = days.iter().fold((0, 0), |(up, all), day| (up + day.up, all + day.up + day.down + day.out));
-        let days_with_data = days.iter().filter(|day| day.up_percent.is_some()).count() as u64;
-        Self { days, days_with_data, up_percent: Percent::of_share(up, all) }
+        let (rounds_up, rounds) =
+            days.iter().fold((0, 0), |(up, all), day| (up + day.up, all + day.up + day.down + day.out));
+        let with_data = days.iter().filter(|day| day.up_percent.is_some()).count() as u64;
+        let total = Percent::of_share(rounds_up, rounds);
+        Self { days, total: total.map(|percent| ShareWithBans { days: with_data, rounds_up, rounds, percent }) }
     }
 
     /// Returns the step of a read of history that builds the view.
@@ -84,15 +87,19 @@ impl DailyPresence {
     ) -> Result<ReadResponse<Self>, Problem> {
         let member = app.read(freshness, move |state| {
             let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-            let has_ended = member.retirement().is_some() || state.check_key(&node).is_err();
-            let last: RoundId = if has_ended { member.hot.left_at } else { state.meta.settled };
-            // A member enters the queue at the end of the round in which it joins.
-            Ok::<_, Problem>((member.profile.number, member.profile.joined.plus(2)..=last))
+            Ok::<_, Problem>((member.profile.number, expected_rounds(&node, member, state)))
         });
         let (number, expected) = member.await?.body?;
         let read_store = move |store: &Store| store.member_presence_days(number, &expected);
         app.history(freshness, read_store, Self::finish(app)).await
     }
+}
+
+/// The rounds in which a member was expected in the queue.
+pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -> RangeInclusive<RoundId> {
+    let has_ended = member.retirement().is_some() || state.check_key(node).is_err();
+    // A member enters the queue at the end of the round in which it joins.
+    member.profile.joined.plus(2)..=if has_ended { member.hot.left_at } else { state.meta.settled }
 }
 
 /// Returns the presence of all members on each of the last 90 days, with bans counted.

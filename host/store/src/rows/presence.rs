@@ -33,7 +33,7 @@ pub struct PresenceSums {
     pub up: u64,
     #[n(1)]
     pub down: u64,
-    /// Without a fair chance to answer. For a single member, also down in a suspect round.
+    /// Without a fair chance to answer. For a single member, also in the queue in a suspect round, as for its uptime.
     #[n(2)]
     pub unknown: u64,
     /// Outside of the queue: banned, or left.
@@ -101,9 +101,9 @@ impl Block {
             }
         }
         let column = match presence {
-            Presence::Up => &mut self.up,
+            Presence::Up if !is_suspect => &mut self.up,
             Presence::Down if !is_suspect => &mut self.down,
-            Presence::Down | Presence::Unknown => &mut self.unknown,
+            Presence::Up | Presence::Down | Presence::Unknown => &mut self.unknown,
         };
         if let Some(rounds) = column.get_mut(at) {
             *rounds = rounds.saturating_add(1);
@@ -210,6 +210,8 @@ fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {
 
 #[cfg(test)]
 mod tests {
+    use kernel::round::GuardResult;
+
     use super::*;
     use crate::rows::{hex, round};
     use crate::tests::draw::Draw;
@@ -235,6 +237,7 @@ mod tests {
                 now_ms,
                 members,
                 presence,
+                guard_result: GuardResult::default(),
                 ..round::tests::any(&mut Draw::new(1))
             }))
         };

@@ -121,7 +121,7 @@ fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> S
     }
     let figures = known_figures(nodes, |name| !name.ends_with("_hour_percent"));
     let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|figure| figure.heading)).collect();
-    let mut columns = Columns::new(&headings).hiding_first(&["up/counted 30 d", "up/all 30 d"]);
+    let mut columns = Columns::new(&headings).hiding_first(&["up/counted 30 d"]);
     for node in nodes {
         let figures = figures.iter().map(|figure| field(&figure.text(node)));
         columns.row([field(&node.name), short(&node.node)].into_iter().chain(figures));

@@ -42,27 +42,6 @@ impl State {
         self.past(member).map(|past| past.uptimes(calendar)).unwrap_or_default().map(|past| past.plus(current))
     }
 
-    /// Like [`State::uptimes`], but each trusted round since the member joined is `down` unless it was up. So bans count.
-    ///
-    /// The calendar does not say which rounds came before the member. For a period in which it joined, suspect rounds
-    /// can therefore count too.
-    pub fn served(&self, member: &Member) -> [Uptime; 3] {
-        let (Some(calendar), Some(_)) = (&self.meta.calendar, member.hot.tally) else { return Default::default() };
-        let sum = |first: u32, rounds: &[u32]| rounds.iter().fold(first, |sum, rounds| sum.saturating_add(*rounds));
-        let trusted = [
-            sum(calendar.rounds, calendar.hours.get(..1).unwrap_or_default()),
-            sum(calendar.rounds, &calendar.hours),
-            sum(calendar.rounds_today(), &calendar.days),
-        ];
-        // A member enters the queue after the round in which it joins.
-        let as_member = u32::try_from(self.meta.settled.since(member.profile.joined.next())).unwrap_or(u32::MAX);
-        let mut served = self.uptimes(member);
-        for (uptime, trusted) in served.iter_mut().zip(trusted) {
-            uptime.down = uptime.down.max(trusted.min(as_member).saturating_sub(uptime.up));
-        }
-        served
-    }
-
     /// The median uptimes of the members in the queue, in millionths; `None` if no member has one.
     pub fn median_uptimes(&self) -> [Option<u32>; 3] {
         let mut columns: [Vec<u32>; 3] = Default::default();

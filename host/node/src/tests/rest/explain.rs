@@ -87,9 +87,9 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     assert_eq!(fresh["verdict"], json!({ "standing": "banned", "strikes": 2, "rounds": 5 }));
     let day = &fresh["reliability"]["uptime"][1];
     assert_eq!(json!([day["rounds_up"], day["rounds_down"], day["median_percent"]]), json!([1, 2, 100.0]));
-    assert_says(&fresh, &["(1 of 3 counted rounds); the network's median is 100 %. With bans it is 25 % (1 of all 4"]);
-    let listed = rig.read("/v1/nodes?sort=served_day_percent").await["nodes"][0].clone();
-    assert_eq!(json!([listed["uptime_day_percent"], listed["served_day_percent"]]), json!([33.3333, 25.0]));
+    assert_says(&fresh, &["(1 of 3 rounds without bans); the", "With bans, it was up in 25 % (1 of 4 rounds on "]);
+    let days = rig.read(&format!("/v1/nodes/{}/days", key(1).id())).await;
+    assert_eq!(fresh["reliability"]["with_bans"], days["total"]);
     let lasting = [
         "follower-1 was connected, but did not answer.",
         "follower-1 is banned: \"missed\".",

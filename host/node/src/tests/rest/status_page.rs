@@ -65,8 +65,10 @@ async fn a_suspect_round_counts_against_the_network_but_against_no_node() {
     rig.settle_with(&down, now_ms, |report, state| report.guard_result = guard::evaluate(report, state)).await;
     let health = rig.read("/v1/followers/summary").await["health"].take();
     assert_eq!(health["text"], "The network seems to be mostly down: 3 of 12 nodes are up.");
-    assert_eq!(rig.read("/v1/days").await["up_percent"], 62.5, "12 and 3 of 12");
-    assert_eq!(rig.read("/v1/nodes/follower-1/days").await["up_percent"], 100.0);
+    assert_eq!(rig.read("/v1/days").await["total"]["percent"], 62.5, "12 and 3 of 12");
+    for node in [1, 12] {
+        assert_eq!(sums(&rig.read(&format!("/v1/nodes/follower-{node}/days")).await, 0), json!([1, 0, 0, 1]));
+    }
 }
 
 #[tokio::test]

@@ -56,20 +56,18 @@ function Bars({ days, limits: [good, fair], unit }) {
     <div class="legend" aria-hidden="true">${key.map(([share, label]) => html`<span>${bar(share)}${label}</span>`)}</div>`;
 }
 
-function Days({ path, kind, children }) {
-  const resource = useResource(path, { gapMs: 10_000 });
-  const { up_percent: share, days = [] } = resource.data ?? {};
-  const rounds = days.reduce((sum, { up, down, out }) => sum + up + down + out, 0);
-  const total =
-    share != null &&
-    html`<span>Up in <strong>${percent(share)}</strong> of ${count(rounds, `known ${kind.unit}`)}, with bans</span>`;
+export const useDays = (node) => useResource(node ? `v1/nodes/${node.node}/days` : "v1/days", { gapMs: 5_000 });
+
+function Days({ resource, kind, children }) {
+  const sum = resource.data?.total;
+  const total = sum && html`<span>Up in <strong>${percent(sum.percent)}</strong> of ${count(sum.rounds, kind.unit)}, with bans</span>`;
   return html`<${Card} title="Last 90 days" actions=${total}>
     <${Loaded} from=${resource}>${(data) => html`<${Bars} days=${data.days} ...${kind} />`}<//>
     ${children}
   <//>`;
 }
 
-export const NetworkDays = () => html`<${Days} path="v1/days" kind=${NETWORK}>
+export const NetworkDays = () => html`<${Days} resource=${useDays()} kind=${NETWORK}>
   <p class="muted">A node round is one node in one round. <a href="#/nodes">Each node</a> has its own bars.</p>
 <//>`;
 
@@ -87,9 +85,9 @@ function Embed({ node }) {
   return html`<${Facts} of=${facts} />`;
 }
 
-export function NodeDays({ node }) {
+export function NodeDays({ node, days }) {
   const [isOpen, setOpen] = useState(false);
-  return html`<${Days} path="v1/nodes/${node.node}/days" kind=${NODE}>
+  return html`<${Days} resource=${days} kind=${NODE}>
     <details class="embed" onToggle=${(event) => setOpen(event.target.open)}>
       <summary>Embed a badge</summary>${isOpen && html`<${Embed} node=${node} />`}
     </details>

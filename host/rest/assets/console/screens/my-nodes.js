@@ -47,7 +47,7 @@ function amountColumns({ total }) {
 const totalsOf = (columns, earnings) =>
   Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
 
-const UPTIME = "Rounds up, 30 days";
+const UPTIME = "Rounds up, 30 days, without bans";
 
 function NodeTable({ earnings, states, onRemove }) {
   const state = (row) => states.get(row.node);
@@ -58,11 +58,7 @@ function NodeTable({ earnings, states, onRemove }) {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
     Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
     Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
-    [UPTIME]: (row) =>
-      state(row)
-        ? html`${percent(state(row).uptime_month_percent)} <span class="muted">of counted</span><br />
-          ${percent(state(row).served_month_percent)} <span class="muted">of all, with bans</span>`
-        : NONE,
+    [UPTIME]: (row) => percent(state(row)?.uptime_month_percent),
     ...amounts,
     "Balance today": (row) => number(row.earned),
     "Payout address": (row) =>

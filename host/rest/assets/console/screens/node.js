@@ -23,7 +23,7 @@ import {
 } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
-import { NodeDays } from "../parts/days.js";
+import { NodeDays, useDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Download } from "../parts/download.js";
 import { Advice, Explanation, explain, explainButton, useExplanation } from "../parts/explanation.js";
@@ -40,9 +40,8 @@ const share = (value, up, rounds) =>
   html`${percent(value)}<div class="muted">${number(up)} of ${count(rounds, "round")}</div>`;
 const UPTIME_COLUMNS = {
   Last: (row) => row.period,
-  "Without bans": (row) => share(row.percent, row.rounds_up, row.rounds_up + row.rounds_down),
-  "With bans": (row) => share(row.served_percent, row.rounds_up, row.rounds_all),
-  "Median node, without bans": (row) => percent(row.median_percent),
+  "Up, without bans": (row) => share(row.percent, row.rounds_up, row.rounds_up + row.rounds_down),
+  "Median node": (row) => percent(row.median_percent),
 };
 
 const MOVE_COLUMNS = {
@@ -140,6 +139,7 @@ function Member({ node, round, hasChecks }) {
   // The medians take a pass over all nodes, so they are read often only while this node's uptime falls.
   const gapMs = node.cause || node.ban ? 5_000 : 30_000;
   const forecast = useResource(`${path} ${gapMs}`, { load: () => get(`${path}/forecast`), gapMs });
+  const days = useDays(node);
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
   const explanation = useExplanation(node, round);
   const { advice = [], last_incident: incident } = explanation.data ?? {};
@@ -160,8 +160,8 @@ function Member({ node, round, hasChecks }) {
     ${needsAction && adviceCard}
     <div class="stats">
       <${Stat} label="Standing" value=${badge(standingOf(node))} note=${count(node.strikes, "strike")} />
-      <${Stat} label="Up in counted rounds, last day" value=${percent(node.uptime_day_percent)}
-        note="${percent(node.served_day_percent)} of all rounds, with bans" />
+      <${Stat} label="Rounds up, with bans" value=${percent(days.data?.total?.percent)}
+        note="last day without bans: ${percent(node.uptime_day_percent)}" />
       <${Stat} label="Balance today" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       ${node.paid_out > 0 && html`<${Stat} label="Paid out" value=${number(node.paid_out)} note="points in all payouts" />`}
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account && account.claimed - account.paid_out)} claimed in all" />
@@ -169,7 +169,7 @@ function Member({ node, round, hasChecks }) {
     <${Card} title="Latest rounds" actions=${html`<span class="muted">Select a round to explain it</span>`}>
       <${Loaded} from=${history}>${() => html`<${Strip} rounds=${rounds} selected=${round} onSelect=${explain} />`}<//>
     <//>
-    <${NodeDays} node=${node} />
+    <${NodeDays} node=${node} days=${days} />
     <${Explanation} from=${explanation} round=${round} />
     ${!needsAction && adviceCard}
     <${Objections} node=${node} />

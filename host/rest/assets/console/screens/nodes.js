@@ -60,7 +60,6 @@ const COLUMNS = {
     cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
   },
   uptime: field("Up/counted", "uptime_day_percent", percent, "wide number"),
-  served: field("Up/all", "served_day_percent", percent, "wide number"),
   risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number optional"),
   rtt: field("Round trip", "rtt_us", roundTrip, "wide number optional"),
   version: field("Version", "software", (text) => text ?? NONE, "wide number"),
@@ -168,7 +167,7 @@ export default function Nodes({ query }) {
       ${() =>
         rows.length > 0
           ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />
-            <p class="muted wide">Up/counted: rounds up, of the last day's rounds without bans. Up/all: with bans.</p>`
+            <p class="muted wide">Up/counted: rounds up, of the last day's rounds without bans. A node's page also has the share with bans.</p>`
           : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
     <//>
   <//>`;
