@@ -11,7 +11,10 @@ const STALE: &str = "3 days behind, limit 6 h";
 
 fn preview_notice(tab: &mut Tab) -> String {
     tab.see(".preview .notice", "");
-    tab.0.evaluate("document.querySelector('.preview').textContent").unwrap().to_string()
+    let text = tab.0.evaluate("document.querySelector('.preview').textContent").unwrap().to_string();
+    // If a wait for another text fails, the output shows why.
+    eprintln!("the preview: {text}");
+    text
 }
 
 #[test]
@@ -42,9 +45,9 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.fill("[name='config.contains']", "synced");
     tab.click("dialog button", "Preview");
     for (node, result) in [("fresh", "fresh passed"), ("empty", "The body lacks")] {
-        tab.fill("[list=trial-nodes]", node);
         // On a loaded machine, a trial can time out.
         until(result, || {
+            tab.fill("[list=trial-nodes]", node);
             tab.click(".preview button", "Try");
             preview_notice(&mut tab).contains(result).then_some(())
         });

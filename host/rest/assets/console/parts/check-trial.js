@@ -19,20 +19,22 @@ function Result({ trial }) {
 /** `run(node)` returns the super's preview with a `trial`. A preview is inside a form, so this cannot be one. */
 export function CheckTrial({ run }) {
   const nodes = useResource("v1/nodes?role=follower&connected=true&sort=name&limit=100", { gapMs: Infinity }).data?.nodes ?? [];
-  const [typed, setTyped] = useState();
+  const [typed, setTyped] = useState("");
   const [{ isBusy, trial, error }, setState] = useState({});
   const suggested = nodes.find(({ endpoint }) => endpoint) ?? nodes[0];
-  const node = typed ?? (suggested ? nodeName(suggested) : "");
+  // The suggestion arrives late, so it must not enter a field in which somebody may be typing.
+  const placeholder = suggested && nodeName(suggested);
+  const node = typed.trim() || placeholder;
   async function start(event) {
     event.preventDefault();
-    if (isBusy || !node.trim()) return;
+    if (isBusy || !node) return;
     setState({ isBusy: true });
-    setState(await run(node.trim()).catch((error) => ({ error })));
+    setState(await run(node).catch((error) => ({ error })));
   }
   return html`<div class="field-row">
-      <${ExactField} label="Try it on one node; the result counts for nothing" list="trial-nodes" placeholder="name or key"
-        value=${node} onInput=${({ target }) => setTyped(target.value)} onKeyDown=${(event) => event.key === "Enter" && start(event)} />
-      <button type="button" aria-disabled=${Boolean(isBusy) || !node.trim()} onClick=${start}>${isBusy ? "Trying…" : "Try"}</button>
+      <${ExactField} label="Try it on one node; the result counts for nothing" list="trial-nodes" placeholder=${placeholder ?? "name or key"}
+        value=${typed} onInput=${({ target }) => setTyped(target.value)} onKeyDown=${(event) => event.key === "Enter" && start(event)} />
+      <button type="button" aria-disabled=${Boolean(isBusy) || !node} onClick=${start}>${isBusy ? "Trying…" : "Try"}</button>
       <datalist id="trial-nodes">${nodes.map((one) => html`<option value=${nodeName(one)} />`)}</datalist>
     </div>
     <div class="stack" role="status">${trial && html`<${Result} trial=${trial} />`}</div>
