@@ -110,6 +110,9 @@ pub async fn open(folder: &Path, genesis: Genesis, limits: RetentionLimits) -> R
     let opening = tokio::task::spawn_blocking(move || {
         let mut records = open_current(&folder, genesis)?;
         limits.shrink(&mut records);
+        if let Err(error) = records.verify_in_background() {
+            tracing::warn!(%error, "cannot verify the stored records; each is verified when it is read");
+        }
         Ok(records)
     });
     opening.await.map_err(|error| StoreError::CannotOpen { path: RECORDS_FILE.into(), source: error.into() })?
@@ -127,7 +130,7 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
         if !file.exists() && archived.exists() {
             rename(&archived, &file)?;
         }
-        match Records::open(&Disk::file(&file), genesis) {
+        match Records::open(&Disk::large_file(&file), genesis) {
             Err(StoreError::OtherCluster { found, .. }) => {
                 let archive_file = folder.join(file_name(found));
                 rename(&file, &archive_file)?;

@@ -1,9 +1,10 @@
 //! The disk of a store: a file, or memory that outlives the store.
 //!
-//! All files are opened here, so that no damaged byte reaches a store. The engine verifies the checksums of all pages
-//! when it opens a file, [`verified`] does so for every later read, and [`last_commit`] detects a lost commit.
-//! The records also have a [`folder`] of segments, which verify themselves.
+//! All files are opened here, so that no damaged byte reaches a store. The engine verifies all pages once, [`verified`]
+//! does so for every later read, and [`last_commit`] detects a lost commit. With saved [`checksums`], later starts read
+//! only what they need. The records also have a [`folder`] of segments, which verify themselves.
 
+mod checksums;
 pub(crate) mod folder;
 pub(crate) mod last_commit;
 mod memory;
@@ -14,7 +15,8 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, io};
+use std::thread::JoinHandle;
+use std::{fmt, io, thread};
 
 use folder::{Directory, Folder};
 use kernel::Genesis;
@@ -22,7 +24,7 @@ use memory::Memory;
 use overlay::Overlay;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
-use redb::{Database, StorageBackend};
+use redb::{Database, ReadableDatabase as _, ReadableTableMetadata as _, StorageBackend, WriteTransaction};
 use verified::{FileStatus, Verified};
 
 use crate::damage::{Damage, FileKind};
@@ -38,10 +40,15 @@ const UNFINISHED_MAX: u64 = 16 << 20;
 /// The unit in which the system reports the blocks of a file.
 const BLOCK_BYTES: u64 = 512;
 
+/// The thread that verifies what a start has not read. Nobody has to wait for it.
+pub type Verification = JoinHandle<Result<(), StoreError>>;
+
 /// The disk of a store. Clones are the same disk.
 #[derive(Clone, Debug)]
 pub struct Disk {
     medium: Medium,
+    /// Where the checksums of the pages are saved for the next start.
+    saved_checksums: Option<PathBuf>,
     /// The status of the file that was opened last.
     status: Arc<Mutex<Option<Arc<FileStatus>>>>,
 }
@@ -70,12 +77,19 @@ impl fmt::Display for Disk {
 
 impl Disk {
     fn new(medium: Medium) -> Self {
-        Self { medium, status: Arc::default() }
+        Self { medium, saved_checksums: None, status: Arc::default() }
     }
 
     /// A file. It is created when the store is first opened, and only its owner can read it.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self::new(Medium::File(path.into()))
+    }
+
+    /// Like [`Disk::file`], for a file that grows large. Its checksums are saved beside it, so that it opens without
+    /// being read. Its store then verifies the rest with `verify_in_background`.
+    pub fn large_file(path: impl Into<PathBuf>) -> Self {
+        let path = path.into();
+        Self { saved_checksums: Some(path.with_extension("checksums")), ..Self::file(path) }
     }
 
     /// An existing file, whose changes stay in memory.
@@ -103,11 +117,50 @@ impl Disk {
 
     /// Stores that a segment is damaged. Returns the first damage that was found.
     pub(crate) fn report_segment(&self, path: &Path, what: String) -> Damage {
-        let damage = Damage { file: path.display().to_string(), what, remedy: FileKind::Records.remedy() };
+        let file = path.display().to_string();
         match self.status.lock().as_ref() {
-            Some(status) => status.damage.get_or_init(|| damage).clone(),
-            None => damage,
+            Some(status) => status.report_in(file, what),
+            None => Damage { file, what, remedy: FileKind::Records.remedy() },
         }
+    }
+
+    /// Whether the file is open, and was opened without being read.
+    pub(crate) fn is_quick(&self) -> bool {
+        self.status.lock().as_ref().is_some_and(|status| status.quick.get().is_some() && status.closed.get().is_none())
+    }
+
+    /// Makes the next [`Disk::open`] verify everything first.
+    pub(crate) fn forget_checksums(&self) {
+        self.status.lock().iter().for_each(|status| status.forget_checksums());
+    }
+
+    /// Begins a durable transaction. In a large file it also stores which pages are free, because the engine would
+    /// otherwise read all pages after a crash.
+    pub(crate) fn begin(&self, database: &Database) -> Result<WriteTransaction, StoreError> {
+        let mut transaction = crate::commit::begin(database)?;
+        transaction.set_quick_repair(self.saved_checksums.is_some());
+        Ok(transaction)
+    }
+
+    /// If the file was opened without being read, starts a thread that reads all used pages and then calls `more`. It
+    /// ends early if the database is closed. [`Disk::damage`] has what it finds.
+    pub(crate) fn verify_in_background(
+        &self,
+        database: &Database,
+        more: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
+    ) -> Result<Option<Verification>, StoreError> {
+        if !self.is_quick() {
+            return Ok(None);
+        }
+        let reader = database.begin_read().map_err(disk_error)?;
+        let verify = move || {
+            for table in reader.list_tables().map_err(disk_error)? {
+                reader.open_untyped_table(table).map_err(disk_error)?.stats().map_err(disk_error)?;
+            }
+            drop(reader);
+            more()
+        };
+        thread::Builder::new().name("verify".into()).spawn(verify).map(Some).map_err(disk_error)
     }
 
     /// The folder with the segments of a cluster incarnation. Open the database first: its lock covers the folder too.
@@ -131,8 +184,8 @@ impl Disk {
         }
     }
 
-    /// Opens the database on this disk, verifies all its pages, and passes it to `load`. Reads the whole file. Damage
-    /// that the engine or `load` finds is returned as [`StoreError::DamagedFile`].
+    /// Opens the database on this disk, and passes it to `load`. Without saved checksums, first verifies all its pages.
+    /// Damage that the engine or `load` finds is returned as [`StoreError::DamagedFile`].
     pub(crate) fn open<T>(
         &self,
         kind: FileKind,
@@ -140,9 +193,17 @@ impl Disk {
         load: impl FnOnce(Database) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let path = self.path().unwrap_or(Path::new(kind.name()));
-        let status = Arc::new(FileStatus::new(path.display().to_string(), kind));
-        *self.status.lock() = Some(Arc::clone(&status));
-        self.open_database(path, &status, cache_bytes).and_then(load).map_err(|error| {
+        let attempt = || {
+            let status = Arc::new(FileStatus::new(path.display().to_string(), kind, self.saved_checksums.clone()));
+            *self.status.lock() = Some(Arc::clone(&status));
+            (self.open_database(path, &status, cache_bytes), status)
+        };
+        let (database, status) = match attempt() {
+            // The damage may be in the list of free pages, which the engine's check builds anew.
+            (Err(StoreError::DamagedFile(_)), status) if status.quick.get().is_some() => attempt(),
+            opened => opened,
+        };
+        database.and_then(load).map_err(|error| {
             if let StoreError::Damaged { table, key, what } = &error {
                 return status.report(format!("row {key} of table `{table}` cannot be read: {what}")).into();
             }
@@ -155,7 +216,7 @@ impl Disk {
         reset_unfinished(&*backend).map_err(disk_error)?;
         let backend = Verified::new(backend, Arc::clone(status)).map_err(disk_error)?;
         let mut builder = Database::builder();
-        builder.set_cache_size(cache_bytes).set_check_integrity_on_open(true);
+        builder.set_cache_size(cache_bytes).set_check_integrity_on_open(status.quick.get().is_none());
         let database = builder.create_with_backend(backend).map_err(|error| open_error(path, status, error.into()))?;
         status.recovered.get_or_init(|| ());
         Ok(database)

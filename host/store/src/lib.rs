@@ -57,7 +57,7 @@ use parking_lot::Mutex;
 pub use account::{AccountLine, signed_points};
 pub use audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};
 pub use damage::{Damage, FileKind};
-pub use disk::{Disk, segments_folder};
+pub use disk::{Disk, Verification, segments_folder};
 pub use earnings::{Caveat, Earner, Earnings, EarningsReader, Income};
 pub use error::StoreError;
 use error::disk_error;
@@ -104,10 +104,14 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store on a disk, or creates one there. History is limited to `history_max_bytes`. Reads the whole
-    /// file to verify it.
+    /// Opens the store on a disk, or creates one there. History is limited to `history_max_bytes`.
     pub fn open(disk: &Disk, history_max_bytes: u64) -> Result<Self, StoreError> {
         disk.open(FileKind::State, CACHE_BYTES, |database| Self::of_database(disk, database, history_max_bytes))
+    }
+
+    /// Verifies the pages that opening a [large file](Disk::large_file) has not read. Call this after [`Store::shrink`].
+    pub fn verify_in_background(&self) -> Result<Option<Verification>, StoreError> {
+        self.disk.verify_in_background(&self.database, || Ok(()))
     }
 
     fn of_database(disk: &Disk, database: Database, history_max_bytes: u64) -> Result<Self, StoreError> {

@@ -152,8 +152,9 @@ impl Store {
     }
 
     fn write_results(&self, results: Results, is_durable: bool) -> Result<(), StoreError> {
-        let mut transaction = commit::begin(&self.database)?;
+        let mut transaction = self.disk.begin(&self.database)?;
         if !is_durable {
+            transaction.set_quick_repair(false);
             transaction.set_two_phase_commit(false);
             transaction.set_durability(Durability::None).map_err(disk_error)?;
         }

@@ -43,10 +43,11 @@ pub(crate) use open_files::OpenFiles;
 use parking_lot::{Mutex, RwLock};
 pub use pending::{PendingBatch, SignPermission};
 pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
+use segments::Segments;
 use view::View;
 
-use crate::Disk;
 use crate::error::{StoreError, disk_error};
+use crate::{Disk, Verification};
 
 /// Sizes that tests lower, so that rare steps happen often.
 #[derive(Clone, Copy, Debug)]
@@ -90,8 +91,7 @@ pub(crate) struct WriteFailure {
 }
 
 impl Records {
-    /// Opens the records of a cluster incarnation on a disk, or creates them there. Reads all their files, and
-    /// migrates an older format.
+    /// Opens the records of a cluster incarnation on a disk, or creates them there. Migrates an older format.
     pub fn open(disk: &Disk, genesis: Genesis) -> Result<Self, StoreError> {
         Self::open_with(disk, genesis, Tuning::NODE)
     }
@@ -108,6 +108,13 @@ impl Records {
         })
     }
 
+    /// Verifies what opening a [large file](Disk::large_file) has not read. Call this after [`Records::shrink`].
+    pub fn verify_in_background(&self) -> Result<Option<Verification>, StoreError> {
+        let open = self.files()?;
+        let (segments, listed) = (Segments::of(&self.disk, self.genesis), open.view().segments()?);
+        self.disk.verify_in_background(&open.database, move || segments.verify_rest(listed))
+    }
+
     /// Why records cannot be stored: a file is damaged, or the disk has rejected a write and accepted none since.
     pub fn failure(&self) -> Option<String> {
         self.disk.damage().map(|damage| damage.to_string()).or_else(|| self.failure.lock().error.clone())
@@ -118,7 +125,7 @@ impl Records {
         self.disk.damage().is_some() || self.failure.lock().must_reopen
     }
 
-    /// Reopens and verifies the files, as a new process would. All acknowledged changes are there; changes that had not
+    /// Reopens the files, and verifies all of them. All acknowledged changes are there; changes that had not
     /// finished may be there too. Does nothing unless [`Records::must_reopen`].
     pub fn reopen(&self) -> Result<(), StoreError> {
         let _writer = self.writer.lock();
@@ -131,6 +138,7 @@ impl Records {
         let set_files = |open| *self.files.write() = open;
         // Close the old handle first, because it has locked the file. Readers fail meanwhile instead of waiting.
         set_files(None);
+        self.disk.forget_checksums();
         let opened = OpenFiles::open(&self.disk, self.genesis, self.tuning, false);
         set_files(Some(Arc::new(opened?)));
         *self.failure.lock() = WriteFailure { must_reopen: false, ..rejected };

@@ -30,7 +30,7 @@ impl Store {
         }
         let Some(row) = keyframe::pack(&reader)? else { return Ok(None) };
         drop(reader);
-        let transaction = crate::commit::begin(&self.database)?;
+        let transaction = self.disk.begin(&self.database)?;
         let mut bytes = file_format::history_size(&transaction)?;
         if !keyframe::is_stored(&transaction, index)? {
             bytes.span += keyframe::write(&transaction, index, row)?;

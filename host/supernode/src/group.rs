@@ -45,7 +45,7 @@ impl Disks {
     /// Storage in a data folder.
     pub fn folder(folder: &Path) -> Self {
         Self {
-            state: Disk::file(folder.join(STATE_FILE)),
+            state: Disk::large_file(folder.join(STATE_FILE)),
             log: Disk::file(folder.join(LOG_FILE)),
             spool_location: SpoolLocation::folder(folder),
             folder: Some(folder.to_path_buf()),

@@ -45,6 +45,7 @@ mod process;
 mod records;
 mod runtimes;
 mod settle;
+mod start;
 
 use std::process::ExitCode;
 
@@ -72,6 +73,8 @@ enum Command {
     Settle(settle::Options),
     /// Measure the time to load the default policies: compiled here, compiled in a child process, and from the cache.
     Load,
+    /// Measure the start of a super and the opening of records, with the usual size and with ten times as much.
+    Start(start::Options),
     /// Measure a backtest of a month under four policies, with one thread and with all cores.
     Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
@@ -123,6 +126,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Growth(options) => growth::run(&options)?,
         Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
+        Command::Start(options) => start::run(&options)?,
         Command::Load => load::run().map(|()| true)?,
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use parking_lot::Mutex;
 use redb::StorageBackend;
 
-use super::verified::PAGE_BYTES;
+use super::checksums::PAGE_BYTES;
 
 #[derive(Debug)]
 pub(super) struct Overlay(Mutex<Layers>);

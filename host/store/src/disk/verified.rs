@@ -1,45 +1,58 @@
 //! Verifies every page that the engine reads from a disk.
 //!
-//! The engine stores a checksum of each page in the page above it, but verifies them only while it opens the file. This
-//! layer extends that guarantee for as long as the file is open. Before the engine's check, it computes a checksum of
-//! every page, which it updates at each write and compares at each read. The engine therefore never sees bytes other
-//! than those that it has verified or written. The checksums are only in memory, so the file's format does not change.
+//! The engine stores a checksum of each page in the page above it, but verifies them only in its check of the whole
+//! file. This layer extends that guarantee. Before that check, it computes [`Checksums`] of all pages, which it updates
+//! at each write, compares at each read, and passes on to the next start. The engine therefore never sees bytes other
+//! than those that it has verified or written.
 
 use std::io;
 use std::ops::Bound;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use redb::{BackendError, StorageBackend};
 
+use super::checksums::Checksums;
 use super::last_commit::LastCommit;
 use crate::damage::{Damage, FileKind};
-
-/// The engine reads and writes whole pages, except for the header in the first one.
-pub(super) const PAGE_BYTES: usize = 4_096;
-/// Bytes per read while the checksums are computed. Reading in order also fills the system's cache, so that the
-/// engine's check does not wait for the disk at every page.
-const SCAN_BYTES: usize = 256 * PAGE_BYTES;
 
 /// What the store and the layer below its engine both know about an open file.
 #[derive(Debug)]
 pub(super) struct FileStatus {
     file: String,
     kind: FileKind,
-    /// Set when the engine has verified the file and recovered it from a crash.
+    /// Where the checksums are saved.
+    saved_checksums: Option<PathBuf>,
+    /// Set if the saved checksums were used, so that most pages have not been read.
+    pub(super) quick: OnceLock<()>,
+    /// Set when the engine has opened the file and recovered it from a crash.
     pub(super) recovered: OnceLock<()>,
+    pub(super) closed: OnceLock<()>,
     /// The first damage that was found.
     pub(super) damage: OnceLock<Damage>,
 }
 
 impl FileStatus {
-    pub(super) const fn new(file: String, kind: FileKind) -> Self {
-        Self { file, kind, recovered: OnceLock::new(), damage: OnceLock::new() }
+    pub(super) fn new(file: String, kind: FileKind, saved_checksums: Option<PathBuf>) -> Self {
+        let [quick, recovered, closed] = Default::default();
+        Self { file, kind, saved_checksums, quick, recovered, closed, damage: OnceLock::new() }
     }
 
     /// Stores that the file is damaged. Returns the first damage that was found.
     pub(super) fn report(&self, what: String) -> Damage {
-        self.damage.get_or_init(|| Damage { file: self.file.clone(), what, remedy: self.kind.remedy() }).clone()
+        self.report_in(self.file.clone(), what)
+    }
+
+    /// Like [`FileStatus::report`], for any file of the store.
+    pub(super) fn report_in(&self, file: String, what: String) -> Damage {
+        self.forget_checksums();
+        self.damage.get_or_init(|| Damage { file, what, remedy: self.kind.remedy() }).clone()
+    }
+
+    /// Makes the next start verify everything first.
+    pub(super) fn forget_checksums(&self) {
+        let _may_be_missing = self.saved_checksums.as_ref().map(std::fs::remove_file);
     }
 }
 
@@ -47,32 +60,27 @@ impl FileStatus {
 #[derive(Debug)]
 pub(super) struct Verified {
     disk: Box<dyn StorageBackend>,
-    /// The CRC-32 of each page: 1 MiB for a file of 1 GiB.
-    checksums: Mutex<Vec<u32>>,
+    checksums: RwLock<Checksums>,
     last_commit: LastCommit,
     status: Arc<FileStatus>,
 }
 
 impl Verified {
-    /// Reads the whole disk.
+    /// Reads the whole disk, unless its checksums were saved.
     pub(super) fn new(disk: Box<dyn StorageBackend>, status: Arc<FileStatus>) -> io::Result<Self> {
-        let (len, mut checksums, mut piece) = (disk.len()?, Vec::new(), vec![0; SCAN_BYTES]);
-        for offset in (0..len).step_by(SCAN_BYTES) {
-            piece.truncate(usize::try_from(len - offset).unwrap_or(SCAN_BYTES));
-            disk.read(offset, &mut piece)?;
-            checksums.extend(piece.chunks(PAGE_BYTES).map(crc32fast::hash));
+        let mut checksums = Checksums::new(status.saved_checksums.as_deref());
+        if checksums.load(&*disk).unwrap_or(false) {
+            status.quick.get_or_init(|| ());
+        } else {
+            checksums.compute(&*disk)?;
         }
         let last_commit = LastCommit::read(&*disk)?;
-        Ok(Self { disk, checksums: Mutex::new(checksums), last_commit, status })
+        Ok(Self { disk, checksums: RwLock::new(checksums), last_commit, status })
     }
 
     fn damaged(&self, what: String) -> io::Error {
         io::Error::other(self.status.report(what))
     }
-}
-
-fn page_at(offset: u64) -> usize {
-    usize::try_from(offset / PAGE_BYTES as u64).unwrap_or(usize::MAX)
 }
 
 impl StorageBackend for Verified {
@@ -91,18 +99,13 @@ impl StorageBackend for Verified {
         if offset == 0 {
             return Ok(());
         }
-        for (page, bytes) in (page_at(offset)..).zip(out.chunks(PAGE_BYTES)) {
-            let found = crc32fast::hash(bytes);
-            if self.checksums.lock().get(page) != Some(&found) {
-                return Err(self.damaged(format!("the page at byte {} has a wrong checksum", page * PAGE_BYTES)));
-            }
-        }
-        Ok(())
+        let wrong = self.checksums.read().first_wrong(offset, out);
+        wrong.map_or(Ok(()), |at| Err(self.damaged(format!("the page at byte {at} has a wrong checksum"))))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.disk.set_len(len)?;
-        self.checksums.lock().resize(page_at(len), crc32fast::hash(&[0; PAGE_BYTES]));
+        self.checksums.write().resize(len);
         Ok(())
     }
 
@@ -111,6 +114,9 @@ impl StorageBackend for Verified {
         // During recovery, the header can name a commit that a crash has left incomplete.
         if self.status.recovered.get().is_some() {
             self.last_commit.store(&*self.disk);
+        }
+        if self.status.recovered.get().or(self.status.quick.get()).is_some() {
+            let _best_effort = self.checksums.write().save(&*self.disk);
         }
         Ok(())
     }
@@ -123,16 +129,12 @@ impl StorageBackend for Verified {
             return self.disk.write(offset, data);
         }
         self.disk.write(offset, data)?;
-        for (page, bytes) in (page_at(offset)..).zip(data.chunks(PAGE_BYTES)) {
-            let written = crc32fast::hash(bytes);
-            if let Some(checksum) = self.checksums.lock().get_mut(page) {
-                *checksum = written;
-            }
-        }
+        self.checksums.write().update(offset, data);
         Ok(())
     }
 
     fn close(&self) -> io::Result<()> {
+        self.status.closed.get_or_init(|| ());
         self.disk.close()
     }
 

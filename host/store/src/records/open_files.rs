@@ -94,7 +94,7 @@ impl OpenFiles {
         })
     }
 
-    /// Verifies the segments, and completes the index from their tail.
+    /// Checks the segments, and completes the index from their tail.
     fn recover(database: Database, segments: Segments, tuning: Tuning) -> Result<Self, StoreError> {
         let index = Index::open(tuning.buffer_records, &database.begin_read().map_err(disk_error)?)?;
         let mut view = View::load(&database)?;
@@ -179,7 +179,7 @@ impl OpenFiles {
                 has_unused = true;
             }
         }
-        let transaction = begin(&self.database)?;
+        let transaction = self.segments.disk.begin(&self.database)?;
         view.store(&transaction)?;
         let progress = self.index.advance(&transaction, view.tally()?.pruned)?;
         transaction.commit().map_err(disk_error)?;

@@ -27,7 +27,7 @@ const SCAN_BYTES: u64 = 1 << 20;
 
 /// The segments of a cluster incarnation. Only the active one stays open; a read opens its file.
 pub(super) struct Segments {
-    disk: Disk,
+    pub(super) disk: Disk,
     folder: Box<dyn Folder>,
     genesis: Genesis,
     readers: RwLock<()>,
@@ -79,14 +79,22 @@ impl Segments {
         Ok(())
     }
 
-    /// Reads and verifies all segments that the index lists, and returns the tail. Writes nothing.
+    /// Verifies all segments that the index lists, and returns the tail. Writes nothing. If the index was opened
+    /// without being read, their frames before the tail are left to [`Segments::verify_rest`].
     pub(super) fn verify(&self, listed: &BTreeMap<u64, End>) -> Result<Tail, StoreError> {
         let none = || StoreError::damaged("segments", "-", "the table is empty");
         let (&active, &checkpoint) = listed.last_key_value().ok_or_else(none)?;
         self.check_none_after(active)?;
         let mut noted = 0;
         for (&number, &end) in listed {
-            noted = self.verify_up_to(number, end)?;
+            let file = self.open(number, Access::Read)?;
+            noted = self.read_note(&*file, number)?;
+            if self.disk.is_quick() {
+                // A file that has lost its end is found at once.
+                self.read_at(&*file, number, end.len.saturating_sub(1), 1)?;
+            } else {
+                self.verify_up_to(&*file, number, end)?;
+            }
         }
         let file = self.open(active, Access::Read)?;
         let len = file.len().map_err(disk_error)?;
@@ -108,22 +116,37 @@ impl Segments {
         Ok(tail)
     }
 
+    /// Verifies the frames that [`Segments::verify`] has not read, as long as the index is open.
+    pub(super) fn verify_rest(&self, listed: BTreeMap<u64, End>) -> Result<(), StoreError> {
+        for (number, end) in listed.into_iter().take_while(|_| self.disk.is_quick()) {
+            match self.folder.open(number, Access::Read) {
+                // It was pruned meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                file => self.verify_up_to(&*file.map_err(disk_error)?, number, end)?,
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the length in the segment's note.
-    fn verify_up_to(&self, number: u64, end: End) -> Result<u64, StoreError> {
-        let file = self.open(number, Access::Read)?;
-        let note = self.read_at(&*file, number, 0, NOTE_BYTES)?;
+    fn read_note(&self, file: &dyn StorageBackend, number: u64) -> Result<u64, StoreError> {
+        let note = self.read_at(file, number, 0, NOTE_BYTES)?;
         let noted = note.first_chunk().copied().map_or(0, u64::from_le_bytes);
         if note != encode_note(noted).as_flattened() {
             return Err(self.damaged(number, "its header has a wrong checksum".into()));
         }
+        Ok(noted)
+    }
+
+    fn verify_up_to(&self, file: &dyn StorageBackend, number: u64, end: End) -> Result<(), StoreError> {
         let mut found = self.start(number);
         while found.len < end.len {
-            found = found.after(&self.read_at(&*file, number, found.len, SCAN_BYTES.min(end.len - found.len))?);
+            found = found.after(&self.read_at(file, number, found.len, SCAN_BYTES.min(end.len - found.len))?);
         }
         if found != end {
             return Err(self.damaged(number, format!("its first {} bytes have a wrong checksum", end.len)));
         }
-        Ok(noted)
+        Ok(())
     }
 
     /// Opens the active segment for more frames. Cuts off a torn frame, and makes the complete ones durable.

@@ -13,6 +13,7 @@ mod install;
 mod open;
 mod payouts;
 pub(crate) mod player;
+mod quick_start;
 mod reads;
 pub(crate) mod records;
 mod replaced_keys;

@@ -82,7 +82,7 @@ async fn open_store(disks: Disks, config: &Config) -> anyhow::Result<Arc<Store>>
     Ok(Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?))
 }
 
-/// Opens the state, and returns the disk space of history beyond the limits. Reads the whole file.
+/// Opens the state, and returns the disk space of history beyond the limits.
 fn open_and_shrink(disks: &Disks, limits: (u64, StatementLimits)) -> Result<Store, StoreError> {
     let mut store = open(disks, limits)?;
     match store.shrink() {
@@ -91,9 +91,10 @@ fn open_and_shrink(disks: &Disks, limits: (u64, StatementLimits)) -> Result<Stor
         Err(error) => {
             tracing::warn!(%error, "cannot compact the file of the state");
             drop(store);
-            return open(disks, limits);
+            store = open(disks, limits)?;
         }
     }
+    store.verify_in_background()?;
     Ok(store)
 }
 
