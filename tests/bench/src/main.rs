@@ -15,6 +15,7 @@
 //! cargo run --release --bin bench -- payout
 //! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- memory
+//! cargo run --release --bin bench -- soak
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -45,6 +46,7 @@ mod process;
 mod records;
 mod runtimes;
 mod settle;
+mod soak;
 mod start;
 
 use std::process::ExitCode;
@@ -95,6 +97,8 @@ enum Command {
     Followers(followers::Options),
     /// Compare the peak memory of a super with its ceiling, while clients and other nodes misbehave.
     Memory(memory::Options),
+    /// Check that the memory of supers stays flat under churn, checks, payouts and records. Takes ten minutes.
+    Soak(soak::Options),
     /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
     Console(console::Options),
 }
@@ -138,6 +142,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Payout(options) => payout::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,
+        Command::Soak(options) => soak::run(&options)?,
         Command::Followers(options) => followers::run(&options)?,
     })
 }

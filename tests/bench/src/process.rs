@@ -43,11 +43,22 @@ impl SuperProcess {
 
     /// Starts a group of supers, each in its own directory. Uses the given binary, or this program as a node.
     pub(crate) fn group(binary: Option<&Path>, dir: &Path, round_ms: u64, supers: u16) -> Result<Vec<Self>> {
+        Self::group_with(binary, dir, round_ms, supers, "")
+    }
+
+    /// Like [`SuperProcess::group`], with configs that end with these sections.
+    pub(crate) fn group_with(
+        binary: Option<&Path>,
+        dir: &Path,
+        round_ms: u64,
+        supers: u16,
+        sections: &str,
+    ) -> Result<Vec<Self>> {
         let mut group: Vec<Self> = Vec::new();
         for number in 1..=supers {
             let dir = dir.join(format!("super-{number}"));
             std::fs::create_dir(&dir)?;
-            let process = Self::start(binary, &dir, round_ms, number, group.first().map(|first| first.grpc), "")?;
+            let process = Self::start(binary, &dir, round_ms, number, group.first().map(|first| first.grpc), sections)?;
             if let Some(first) = group.first() {
                 first.add_member(&process)?;
             }
@@ -221,7 +232,7 @@ impl SuperProcess {
     }
 
     /// Sends an operator's request.
-    fn send(&self, route: &str, body: &str) -> Result<()> {
+    pub(crate) fn send(&self, route: &str, body: &str) -> Result<()> {
         let bearer = format!("Bearer {}", self.token()?);
         call(self.rest, "POST", route, &[("authorization", &bearer), ("content-type", "application/json")], body)
             .map(drop)
@@ -232,7 +243,7 @@ impl SuperProcess {
     }
 }
 
-fn run_node(binary: Option<&Path>, dir: &Path) -> Result<Process> {
+pub(crate) fn run_node(binary: Option<&Path>, dir: &Path) -> Result<Process> {
     let binary = binary.map_or_else(std::env::current_exe, std::path::absolute)?;
     Process::run_node(dir, Command::new(binary).env(AS_NODE, "1"))
 }
