@@ -8,13 +8,15 @@ use serde_json::{Value, json};
 
 use super::answers::answer_text;
 use super::request::{self, Request};
+use super::sign::requests_text;
 use crate::block_on;
 use crate::client::is_outcome_unknown;
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::options::values::reason;
-use crate::text::{pairs, print};
+use crate::text::{pairs, pluralize, print, write_note};
 
 /// Send signed requests from files
 ///
@@ -34,6 +36,8 @@ pub struct Submit {
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -46,6 +50,11 @@ impl Submit {
         let requests = read_requests(&self.files)?;
         let needs_admin = requests.iter().any(Request::needs_admin);
         let api = if needs_admin { self.connection.operator_api()? } else { self.connection.api()? };
+        if self.confirm.is_asking() {
+            write_note(&requests_text(&requests));
+        }
+        let count = pluralize(&requests.len(), "signed request", "signed requests");
+        self.confirm.ask(&format!("Submit {count}? A request cannot be withdrawn."))?;
         if let [request] = requests.as_slice() {
             let answer = request.submit(&api, self.reason).await.map_err(with_file_hint)?;
             return match self.connection.output.output {

@@ -6,6 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use commands::client::decode;
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
@@ -103,12 +104,16 @@ pub struct Revoke {
     #[arg(long, value_parser = reason, default_value = "revoked by hand")]
     reason: String,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 impl Revoke {
     async fn run(self) -> Result<(), Failure> {
-        let Self { name, reason, connection } = self;
+        let Self { name, reason, confirm, connection } = self;
+        let api = connection.operator_api()?;
+        confirm.ask(&format!("Revoke the token of {name}, and those that it has created? This cannot be undone."))?;
         let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
             0 => format!("revoked the token of {name}"),
             others => format!(
@@ -117,7 +122,7 @@ impl Revoke {
             ),
         };
         let route = format!("{OPERATORS}/{name}");
-        connection.send_change(&connection.operator_api()?, (Method::DELETE, &route), &Reason { reason }, message).await
+        connection.send_change(&api, (Method::DELETE, &route), &Reason { reason }, message).await
     }
 }
 

@@ -9,6 +9,7 @@ use api::view::{PermitView, Permits, Status};
 use clap::{Args, Subcommand};
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::terms::TermsOptions;
@@ -79,6 +80,8 @@ pub struct Revoke {
     /// The reason, for the change log
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -169,6 +172,7 @@ impl Revoke {
             Err(_) => self.token,
         };
         let digest = find_permit(&api, &named).await?.digest;
+        self.confirm.ask(&format!("Revoke the token {}? This cannot be undone.", id_of(&digest)))?;
         let body = RevokePermit { digest: digest.clone(), reason: self.reason };
         let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
         self.connection.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
