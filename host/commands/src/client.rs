@@ -21,7 +21,7 @@ pub use change::is_outcome_unknown;
 use change::no_answer;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
-use http::{Method, StatusCode, Uri};
+use http::{Method, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
@@ -54,6 +54,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
 /// Deadline for uploading and compiling a component. It is longer than the node's own, whose error has more details.
 const STAGE_TIMEOUT: Duration = UPLOAD_TIMEOUT.saturating_add(Duration::from_secs(STAGE_S));
+
+/// Maximum number of pages to read of a list: a million items.
+const MAX_PAGES: usize = 1_000;
 
 /// An answer with its `ETag`, if it has one.
 pub type TaggedAnswer = (Value, Option<String>);
@@ -176,6 +179,23 @@ impl ApiClient {
         decode(&self.get(route).await?).map_err(|failure| failure.at(self.location(&Method::GET, route)))
     }
 
+    /// Reads a whole list, after the position `start` if there is one. `route` has a query. `take` gets each page, and
+    /// returns its `next`. The result is what is left of the last page.
+    pub async fn read_pages<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        start: Option<&str>,
+        mut take: impl FnMut(&mut T) -> Option<String>,
+    ) -> Result<T, Failure> {
+        let start = start.map(|position| format!("&after={position}")).unwrap_or_default();
+        let mut page: T = self.read(&format!("{route}{start}")).await?;
+        for _ in 0..MAX_PAGES {
+            let Some(next) = take(&mut page) else { break };
+            page = self.read(&format!("{route}&after={next}")).await?;
+        }
+        Ok(page)
+    }
+
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.
     pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
@@ -263,24 +283,21 @@ impl ApiClient {
     pub fn stream<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Incoming, Failure>> {
         Box::pin(async move {
             let location = self.location(&Method::GET, route);
-            let opened = timeout(RESPONSE_TIMEOUT, async {
-                let response = self.send_request(Method::GET, route, None, "text/event-stream").await?;
-                let status = response.status();
-                if status.is_success() {
-                    return Ok(response.into_body());
-                }
-                let bytes = collect(response).await?;
-                Err(parse_response(status.as_u16(), &bytes)
-                    .err()
-                    .unwrap_or_else(|| Failure::plain(format!("unexpected status {status}"))))
-            });
-            match opened.await {
-                Ok(opened) => opened.map_err(|failure| failure.at(location)),
-                Err(_) => {
-                    Err(Failure::new("no answer", "the node is overloaded or stopped: check its log").at(location))
-                }
-            }
+            let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "text/event-stream")).await;
+            let silent = |_| Err(Failure::new("no answer", "the node is overloaded or stopped: check its log"));
+            opened.unwrap_or_else(silent).map(Response::into_body).map_err(|failure| failure.at(location))
         })
+    }
+
+    /// Requests a route whose successful answer the caller reads as it arrives.
+    async fn open(&self, route: &str, accept: &str) -> Result<Response<Incoming>, Failure> {
+        let response = self.send_request(Method::GET, route, None, accept).await?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        let failure = parse_response(status.as_u16(), &collect(response).await?).err();
+        Err(failure.unwrap_or_else(|| Failure::plain(format!("unexpected status {status}"))))
     }
 
     /// Downloads the bytes of a route and passes each chunk to `write_chunk`. Returns the number of bytes.
@@ -293,15 +310,8 @@ impl ApiClient {
             let location = self.location(&Method::GET, route);
             let stalled = |_| Failure::new("the download stalled", "the node is overloaded or stopped: check its log");
             let download = async {
-                let response =
-                    timeout(RESPONSE_TIMEOUT, self.send_request(Method::GET, route, None, "application/octet-stream"));
-                let response = response.await.map_err(stalled)??;
-                let status = response.status();
-                if !status.is_success() {
-                    let bytes = timeout(RESPONSE_TIMEOUT, collect(response)).await.map_err(stalled)??;
-                    let failure = parse_response(status.as_u16(), &bytes).err();
-                    return Err(failure.unwrap_or_else(|| Failure::plain(format!("unexpected status {status}"))));
-                }
+                let opened = timeout(RESPONSE_TIMEOUT, self.open(route, "application/octet-stream"));
+                let response = opened.await.map_err(stalled)??;
                 for text in response.headers().get_all(NOTE_HEADER).iter().filter_map(|text| text.to_str().ok()) {
                     note(&format!("note: {}", printable(text)));
                 }

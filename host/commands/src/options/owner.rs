@@ -16,9 +16,6 @@ use crate::failure::Failure;
 use crate::signed::{Request, SignOptions, Signer};
 use crate::text::{field, short};
 
-/// Maximum number of pages of an owner's nodes to read: a million nodes.
-const MAX_PAGES: usize = 1_000;
-
 /// A node, and the key that signs a request about it.
 #[derive(Debug, Args)]
 pub struct OwnerOptions {
@@ -171,13 +168,12 @@ impl RequestOptions {
 
 /// All nodes of an owner.
 pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<NodeView>, Failure> {
-    let (mut nodes, mut after) = (Vec::new(), String::new());
-    for _ in 0..MAX_PAGES {
-        let page: Nodes = api.read(&format!("/v1/nodes?owner={owner}&limit=1000{after}")).await?;
-        nodes.extend(page.nodes);
-        let Some(next) = page.links.next else { break };
-        after = format!("&after={next}");
-    }
+    let mut nodes: Vec<NodeView> = Vec::new();
+    let take = |page: &mut Nodes| {
+        nodes.append(&mut page.nodes);
+        page.links.next.take()
+    };
+    api.read_pages(&format!("/v1/nodes?owner={owner}&limit=1000"), None, take).await?;
     Ok(api::text::by_name(nodes, |node| node.name.as_deref()))
 }
 

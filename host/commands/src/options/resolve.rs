@@ -14,8 +14,6 @@ use crate::client::{ApiClient, query_text};
 use crate::failure::Failure;
 use crate::text::field;
 
-/// Maximum number of pages of the node list to read: a million nodes.
-const MAX_PAGES: usize = 1_000;
 /// Maximum number of matches that are listed when a name is ambiguous.
 const MAX_LISTED: usize = 20;
 /// The `cause` of a failure if no node has a name.
@@ -80,7 +78,7 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
             matches.retain(has_standard_role);
         }
         let matches: Vec<Candidate> = matches.into_iter().map(|node| (node.node, node.name)).collect();
-        single_match(text, &matches, "nodes")
+        single_match(text, &matches)
     })
 }
 
@@ -102,14 +100,11 @@ pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failu
 }
 
 async fn read_nodes(api: &ApiClient, mut visit: impl FnMut(NodeView)) -> Result<(), Failure> {
-    let mut after = None;
-    for _ in 0..MAX_PAGES {
-        let page: Nodes = api.read(&route(after.as_deref())).await?;
-        page.nodes.into_iter().for_each(&mut visit);
-        let Some(next) = page.links.next else { break };
-        after = Some(next);
-    }
-    Ok(())
+    let take = |page: &mut Nodes| {
+        page.nodes.drain(..).for_each(&mut visit);
+        page.links.next.take()
+    };
+    api.read_pages("/v1/nodes?limit=1000", None, take).await.map(drop)
 }
 
 /// Finds a super of the group in the same way, but in the list of cluster members: only that list contains learners.
@@ -143,10 +138,6 @@ pub fn record(text: &str) -> Result<String, Failure> {
     })
 }
 
-fn route(after: Option<&str>) -> String {
-    after.map_or_else(|| "/v1/nodes?limit=1000".into(), |after| format!("/v1/nodes?limit=1000&after={after}"))
-}
-
 fn find_among(text: &str, mut candidates: Vec<Candidate>, list: &str) -> Result<NodeId, Failure> {
     let wanted = NodeName::new(text);
     let is_wanted = |(key, name): &Candidate| wanted.is_name_of(key, name.as_deref());
@@ -157,7 +148,7 @@ fn find_among(text: &str, mut candidates: Vec<Candidate>, list: &str) -> Result<
     candidates.retain(is_wanted);
     // Two replicas with the same key are one super.
     candidates.dedup_by_key(|(key, _)| key.clone());
-    single_match(text, &candidates, list)
+    single_match(text, &candidates)
 }
 
 fn unknown_name(text: &str, list: &str) -> Failure {
@@ -171,12 +162,12 @@ fn unknown_name(text: &str, list: &str) -> Failure {
     Failure::new(format!("no node has the name or the key `{text}`"), hint).with("cause", UNKNOWN_NAME)
 }
 
-fn single_match(text: &str, matches: &[Candidate], list: &str) -> Result<NodeId, Failure> {
+/// `matches` is not empty.
+fn single_match(text: &str, matches: &[Candidate]) -> Result<NodeId, Failure> {
     match matches {
         [(key, _)] => {
             NodeId::parse(key).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
         }
-        [] => Err(unknown_name(text, list)),
         several => {
             let mut message = format!("`{text}` matches {} nodes:", several.len());
             for (key, name) in several.iter().take(MAX_LISTED) {

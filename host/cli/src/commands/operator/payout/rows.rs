@@ -11,9 +11,6 @@ use kernel::{NodeId, Points};
 
 use super::ROUTE;
 
-/// Maximum number of pages to read of a list: a million items.
-const MAX_PAGES: usize = 1_000;
-
 /// All rows of a payout, which match its digest.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rows {
@@ -24,14 +21,12 @@ pub struct Rows {
 
 /// A payout with its rows.
 pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Failure> {
-    let route = format!("{ROUTE}/{name}/rows?limit=1000");
-    let PayoutRows { payout, mut rows, mut links, .. } = api.read(&route).await?;
-    for _ in 0..MAX_PAGES {
-        let Some(next) = links.next else { break };
-        let page: PayoutRows = api.read(&format!("{route}&after={next}")).await?;
-        rows.extend(page.rows);
-        links = page.links;
-    }
+    let mut rows: Vec<PayoutRowView> = Vec::new();
+    let take = |page: &mut PayoutRows| {
+        rows.append(&mut page.rows);
+        page.links.next.take()
+    };
+    let payout = api.read_pages(&format!("{ROUTE}/{name}/rows?limit=1000"), None, take).await?.payout;
     let is_partial = (rows.len() as u64) < payout.rows || rows.iter().any(|row| row.address == PayoutAddress::HIDDEN);
     let rows = checked(&payout, rows).ok_or_else(|| {
         if is_partial {
@@ -53,13 +48,12 @@ pub async fn read(api: &ApiClient, name: &str) -> Result<(PayoutView, Rows), Fai
 
 /// The payouts before this one, oldest first.
 pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutView>, Failure> {
-    let (mut payouts, mut after) = (Vec::new(), Some("0".to_owned()));
-    for _ in 0..MAX_PAGES {
-        let Some(position) = after else { break };
-        let page: Payouts = api.read(&format!("{ROUTE}?limit=1000&after={position}")).await?;
-        payouts.extend(page.payouts.into_iter().filter(|payout| payout.number < last.number));
-        after = page.links.next;
-    }
+    let mut payouts: Vec<PayoutView> = Vec::new();
+    let take = |page: &mut Payouts| {
+        payouts.extend(page.payouts.drain(..).filter(|payout| payout.number < last.number));
+        page.links.next.take()
+    };
+    api.read_pages(&format!("{ROUTE}?limit=1000"), Some("0"), take).await?;
     if payouts.iter().map(|payout| payout.number).eq(1..last.number) {
         return Ok(payouts);
     }
