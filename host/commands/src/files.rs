@@ -1,10 +1,12 @@
-//! Reads the text files that people name on the command line.
+//! Reads and writes the files that people name on the command line.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use config::input;
+use net::files::{create_draft, move_new, move_over};
 
+use crate::client::ApiClient;
 use crate::failure::Failure;
 
 /// Reads a text file of at most `max_bytes`, which may have a byte-order mark or be UTF-16. `name` is the subject of the
@@ -19,6 +21,50 @@ pub fn read_failure(error: &io::Error, name: &str, hint: &str) -> Failure {
         return Failure::new(error.to_string(), hint);
     }
     Failure::new(format!("{name} cannot be read: {error}"), input::text_hint(error).unwrap_or(hint))
+}
+
+/// Explains why a file cannot be written.
+pub fn write_failure(path: &Path, error: &io::Error) -> Failure {
+    Failure::new(format!("the file cannot be written: {error}"), "check the folder and the free disk space")
+        .at(path.display().to_string())
+}
+
+/// The failure of a command that has `--force`.
+pub fn already_exists(path: &Path) -> Failure {
+    Failure::new("the file exists already", "name another file, or replace it with --force")
+        .at(path.display().to_string())
+}
+
+/// Downloads a route to a file, which appears only when it is complete and `verify` has accepted its draft. Returns the
+/// number of bytes, and the result of `verify`.
+pub async fn download<T>(
+    api: &ApiClient,
+    route: &str,
+    file: &Path,
+    force: bool,
+    verify: impl FnOnce(&Path) -> Result<T, Failure>,
+) -> Result<(u64, T), Failure> {
+    if file.exists() && !force {
+        return Err(already_exists(file));
+    }
+    let failed = |error: io::Error| {
+        if error.kind() == io::ErrorKind::AlreadyExists { already_exists(file) } else { write_failure(file, &error) }
+    };
+    let (draft, mut draft_file) = create_draft(file).map_err(failed)?;
+    let downloaded = async {
+        let bytes = api.download(route, &mut |piece| draft_file.write_all(piece).map_err(failed)).await?;
+        draft_file.sync_all().map_err(failed)?;
+        let verified = verify(&draft)?;
+        let moved = if force { move_over(&draft, file) } else { move_new(&draft, file) };
+        moved.map_err(failed)?;
+        Ok::<_, Failure>((bytes, verified))
+    };
+    let downloaded = downloaded.await;
+    if downloaded.is_err() {
+        // The original error matters more than a draft that cannot be deleted.
+        let _ = std::fs::remove_file(&draft);
+    }
+    downloaded
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use candidates::{Candidate, Library};
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
+use commands::files::write_failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::assignment;
@@ -113,7 +114,7 @@ impl Backtest {
         // The report comes first, because printing ends early if the reader closes the pipe.
         let written = self.html.as_ref().map_or(Ok(()), |file| {
             let page = html::page(&results.document(self.limit.unwrap_or(100)));
-            files::replace_file(file, page.as_bytes()).map_err(|error| cannot_write(file, &error))?;
+            files::replace_file(file, page.as_bytes()).map_err(|error| write_failure(file, &error))?;
             note(&format!("wrote {}", file.display()));
             Ok(())
         });
@@ -244,10 +245,5 @@ fn check_report_file(file: &Path) -> Result<(), Failure> {
     }
     files::create_draft(file)
         .and_then(|(draft, _)| std::fs::remove_file(draft))
-        .map_err(|error| cannot_write(file, &error))
-}
-
-fn cannot_write(file: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("the report cannot be written: {error}"), "check the folder and the free disk space")
-        .at(file.display().to_string())
+        .map_err(|error| write_failure(file, &error))
 }

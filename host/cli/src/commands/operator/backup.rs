@@ -1,18 +1,16 @@
 //! Backup of a cluster to a file, and restore of a cluster from it.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use api::view::RestoreView;
 use clap::Args;
 use commands::failure::Failure;
+use commands::files;
 use commands::options::connection::ConnectionOptions;
 use commands::options::output::OutputOptions;
 use commands::options::source::ReadLevel;
 use commands::text::{field, note, write_note};
-use config;
 use net::cluster_time::system_time_ms;
-use net::files;
 use serde_json::json;
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, open_backup};
@@ -43,40 +41,12 @@ pub struct Backup {
 impl Backup {
     pub async fn run(self) -> Result<(), Failure> {
         let location = self.file.display().to_string();
-        if self.file.exists() && !self.force {
-            return Err(already_exists(&location));
-        }
         let route = self
             .read
             .map_or_else(|| "/v1/cluster/backup".into(), |level| format!("/v1/cluster/backup?read={}", level.name()));
         let api = self.connection.operator_api()?;
-        let write_failed = |error: std::io::Error| {
-            Failure::new(format!("the backup cannot be written: {error}"), "check the folder and the free disk space")
-                .at(location.clone())
-        };
-        let (draft, mut file) = files::create_draft(&self.file).map_err(write_failed)?;
-        let done = async {
-            api.download(&route, &mut |piece| file.write_all(piece).map_err(write_failed)).await?;
-            file.sync_all().map_err(write_failed)?;
-            // Verify the written file: read all of it and compare its digest.
-            let backup = open_backup(&draft).map_err(restore_failure)?;
-            let renamed =
-                if self.force { files::move_over(&draft, &self.file) } else { files::move_new(&draft, &self.file) };
-            renamed.map_err(|error| {
-                if error.kind() == std::io::ErrorKind::AlreadyExists {
-                    already_exists(&location)
-                } else {
-                    write_failed(error)
-                }
-            })?;
-            Ok(backup)
-        };
-        let done: Result<store::Backup, Failure> = done.await;
-        if done.is_err() {
-            // The original error matters more than a draft that cannot be deleted.
-            let _ = std::fs::remove_file(&draft);
-        }
-        let backup = done?;
+        let verify = |draft: &Path| open_backup(draft).map_err(restore_failure);
+        let (_, backup) = files::download(&api, &route, &self.file, self.force, verify).await?;
         let applied = backup.applied().map(|applied| applied.index);
         let summary = json!({
             "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
@@ -84,16 +54,9 @@ impl Backup {
         });
         self.connection.output.print(&summary, |_| {
             let (bytes, cluster, applied) = (backup.len(), backup.cluster(), field(&applied));
-            format!(
-                "wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}
-"
-            )
+            format!("wrote {location}: {bytes} bytes, cluster {cluster}, up to log index {applied}\n")
         })
     }
-}
-
-fn already_exists(location: &str) -> Failure {
-    Failure::new("the file exists already", "name another file, or replace it with --force").at(location)
 }
 
 /// Create a new cluster from a backup, on a super with an empty data folder
@@ -105,7 +68,8 @@ fn already_exists(location: &str) -> Failure {
 ///
 /// Payouts, expulsions, key replacements, owners, payout addresses, approvers, the admission mode and the hiding of
 /// addresses that followed the backup are applied again, if the previous data folder has survived. Named operators,
-/// invitations and join tokens are not restored. The cluster closes no payout until an admin runs `pingward cluster confirm-restore`.
+/// invitations and join tokens are not restored. The cluster closes no payout until an admin runs
+/// `pingward cluster confirm-restore`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster restore lab.backup --config super-1/node.toml")]
@@ -149,14 +113,10 @@ impl Restore {
                 restored.from,
                 restored.round.0,
                 restored.cluster,
-                path_text(&self.config)
+                self.config.display()
             )
         })
     }
-}
-
-fn path_text(path: &Path) -> String {
-    path.display().to_string()
 }
 
 pub fn restore_failure(error: RestoreError) -> Failure {

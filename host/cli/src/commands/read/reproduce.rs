@@ -1,7 +1,6 @@
 //! The file of `pingward explain --reproduce`: the policies of a round, with their inputs and answers for all members.
 //! `--replay` needs nothing else to derive the answers again.
 
-use std::io::Write as _;
 use std::path::Path;
 
 use api::problem::Code;
@@ -65,13 +64,7 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
         let message = format!("no policy decided about this node in round {round}");
         return Err(Failure::new(message, "choose another round with --round"));
     }
-    let store = || {
-        let bytes = serde_json::to_vec(&DecisionFile { node, calls })?;
-        let (draft, mut open) = files::create_draft(file)?;
-        // The original error matters more than a draft that cannot be deleted.
-        let clean_up = |_: &std::io::Error| drop(std::fs::remove_file(&draft));
-        open.write_all(&bytes).and_then(|()| files::move_new(&draft, file)).inspect_err(clean_up)
-    };
+    let store = || -> std::io::Result<()> { files::write_new(file, &serde_json::to_vec(&DecisionFile { node, calls })?) };
     store().map_err(|error| failed(format!("the file cannot be written: {error}")))
 }
 

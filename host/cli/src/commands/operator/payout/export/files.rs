@@ -5,6 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use commands::failure::Failure;
+use commands::files::{already_exists, write_failure};
 use commands::text::print_bytes;
 
 use super::super::sheet::{SAFE_HEADER, SAFE_ROWS};
@@ -41,8 +42,7 @@ impl Export {
             );
         }
         if let Some(path) = paths.iter().chain(&old).find(|path| !self.force && path.exists()) {
-            let failure = Failure::new("the file exists already", "name another file, or replace it with --force");
-            return Err(failure.at(path.display().to_string()));
+            return Err(already_exists(path));
         }
         // All old files go first, so that a failure leaves no mixture of two exports.
         old.iter().try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
@@ -58,10 +58,7 @@ impl Export {
 }
 
 fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
-    move |error| {
-        Failure::new(format!("the file cannot be written: {error}"), "check the folder and the free disk space")
-            .at(path.display().to_string())
-    }
+    move |error| write_failure(path, &error)
 }
 
 /// The files with transfers for Safe that an export to `path` may have written.
