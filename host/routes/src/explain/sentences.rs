@@ -34,21 +34,23 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     let time_ms = time_ms.or(explanation.moves.first().map(|moved| moved.time_ms));
     let round = explanation.round;
     let uptime = explanation.reliability.sentences().into_iter().map(Sentence::from).collect();
-    let sections = [
+    let summary = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("incident", "Last incident".into(), None, situation::incident(explanation)),
         ("uptime", "Uptime".into(), None, uptime),
+    ];
+    let details = [
         ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),
         ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation, background)),
         ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
     ];
-    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>)| {
+    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>), evidence: bool| {
         let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
-        let evidence = !matches!(kind, "now" | "incident" | "uptime");
         Section { kind: kind.into(), title, time_ms, sentences, evidence }
     };
-    sections.into_iter().map(section).filter(|section| !section.sentences.is_empty()).collect()
+    let (summary, details) = (summary.map(|part| section(part, false)), details.map(|part| section(part, true)));
+    summary.into_iter().chain(details).filter(|section| !section.sentences.is_empty()).collect()
 }
 
 /// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.

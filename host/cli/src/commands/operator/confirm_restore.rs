@@ -9,6 +9,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, sentences, time};
 use http::Method;
+use kernel::supers::restore::report::Subject;
 
 /// List what a restore may have lost, and let the cluster close payouts again
 ///
@@ -69,8 +70,8 @@ pub(super) fn report_text(report: &RestoreView) -> String {
         "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
     ];
     lines.extend(unknown.map(String::from));
-    let has = |list: &[ChangesAfterBackup], kind: &str| list.iter().any(|changes| changes.kind == kind);
-    if has(&report.lost, "compensations") && has(&report.applied, "payouts") {
+    let has = |list: &[ChangesAfterBackup], kind: Subject| list.iter().any(|changes| changes.kind == kind.name());
+    if has(&report.lost, Subject::Compensations) && has(&report.applied, Subject::Payouts) {
         lines.push("do not repeat a compensation that one of these payouts has paid".into());
     }
     sentences(&lines.join("\n"))
