@@ -24,6 +24,7 @@ use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
 use http::{Method, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
 use key::ReaderKey;
@@ -340,7 +341,7 @@ impl ApiClient {
 async fn within<T>(time_limit: Duration, exchange: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     timeout(time_limit, exchange).await.unwrap_or_else(|_| {
         Err(no_answer(
-            format!("no answer within {} s", time_limit.as_secs()),
+            format!("no answer within {}", exact_duration(time_limit.as_millis())),
             "the node is overloaded or stopped: check its log; it may still carry out the request",
         ))
     })

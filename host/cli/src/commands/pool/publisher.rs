@@ -10,6 +10,7 @@ use commands::external;
 use commands::failure::Failure;
 use commands::text::{format_utc, pluralize};
 use config::CommandLine;
+use kernel::base::format::exact_duration;
 use tokio::time::timeout;
 
 use super::file::PoolFile;
@@ -159,7 +160,7 @@ impl Publisher {
             }
             Ok(Err(error)) => Err(Failure::new(format!("cannot run `{command}`: {error}"), CommandLine::START_HINT)),
             Err(_) => Err(Failure::new(
-                format!("`{command}` did not end within {:?}, and was killed", self.time_limit),
+                format!("`{command}` did not end within {}, and was killed", exact_duration(self.time_limit.as_millis())),
                 "name a command that only asks for a reload, or raise --timeout",
             )),
         }
