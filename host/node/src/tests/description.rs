@@ -77,10 +77,8 @@ const CLUSTER: &str = "^[a-z0-9-]{1,32}#[0-9a-fA-F]{32}$";
 
 /// Formats the description as JSON.
 pub fn openapi_text(api: &OpenApi) -> String {
-    // utoipa keeps the extensions of a route in a hash map, so their order differs from run to run.
-    let (right, key) = (r#"        "x-right": "read""#, r#"        "x-key-token": true"#);
-    let text = api.to_pretty_json().unwrap_or_default();
-    text.replace(&format!("{right},\n{key}"), &format!("{key},\n{right}")) + "\n"
+    // utoipa keeps extensions in hash maps, whose order differs from run to run. A `Value` sorts all keys.
+    format!("{:#}\n", serde_json::json!(api))
 }
 
 /// The description of the routes of all roles.

@@ -197,9 +197,10 @@ fn every_key_and_digest_has_a_pattern() {
     for (name, field) in described_fields(&api) {
         let text = if field["type"] == "array" { &field["items"] } else { field };
         let is_text = text["type"] == "string" || text["type"] == json!(["string", "null"]);
-        let description = field["description"].as_str().unwrap_or_default().to_lowercase();
+        // In a description, `no_digest` is the name of something else.
+        let description = field["description"].as_str().unwrap_or_default().to_lowercase().replace("_digest", "");
         let is_id = ["public key", "sha-256", "digest", "id#genesis"].iter().any(|words| description.contains(words));
-        if is_text && is_id && !name.ends_with(".code") {
+        if is_text && (is_id || name.ends_with("digest")) {
             assert!(text["pattern"].is_string(), "add {name} to `pattern` in tests/description.rs");
             found += 1;
         }
