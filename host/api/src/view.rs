@@ -69,7 +69,7 @@ pub use history::{
 pub use incident::IncidentView;
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
-pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, current_key, successor};
+pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
@@ -124,7 +124,7 @@ pub const fn nonzero_round(round: RoundId) -> Option<u64> {
 /// The display name of a member or super; `None` if it has none or is unknown. History names a member by the key of its
 /// time, so a replaced key has the name of its successor.
 pub fn name_of(state: &State, node: &NodeId) -> Option<String> {
-    let member = state.members.get(node).or_else(|| state.members.get(&current_key(node, state)));
+    let member = state.members.get(node).or_else(|| state.members.get(&state.latest_key(node)));
     let member = member.map(|member| member.profile.name.as_str());
     let seat = || state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.name.as_str());
     member.or_else(seat).and_then(non_empty)

@@ -27,6 +27,7 @@ mod rounds;
 mod simulated_cluster;
 mod write;
 
+pub use file::unhex;
 use file::{CaseKeys, Expect, RecordRow, Row, Source};
 use invalid::InvalidValue;
 use replies::ReplyRow;

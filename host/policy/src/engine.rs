@@ -118,11 +118,6 @@ impl Engine {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Whether evaluations use a shared pool of mapped memory.
-    pub fn is_pooled(&self) -> bool {
-        self.inner.pooled
-    }
-
     pub(crate) fn wasmtime(&self) -> &wasmtime::Engine {
         &self.inner.engine
     }

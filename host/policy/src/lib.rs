@@ -37,7 +37,7 @@ mod samples;
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, prepare};
 pub use build::{BuildError, BuildOptions, BuiltComponent, Language, TARGET, build};
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
-pub use cases::{Case, CaseError, CaseResult, CaseWriter, Expected, MAX_CALL_MEMBERS, cases};
+pub use cases::{Case, CaseError, CaseResult, CaseWriter, Expected, MAX_CALL_MEMBERS, cases, unhex};
 pub use compile::child::compile_for_parent;
 pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler};
 pub use engine::{Engine, EngineError, EngineOptions, engine_name};

@@ -9,7 +9,7 @@ use api::payload::{
     KeyReplacementPayload, OwnerPayload, Payload as _, PayloadKind, PayoutAddressPayload, RetirementPayload,
 };
 use api::problem::{Code, Problem};
-use api::view::{Ownership, RetirementView, current_key};
+use api::view::{Ownership, RetirementView};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::State as Cluster;
@@ -59,7 +59,7 @@ pub async fn respond<T: Send + 'static>(
     view: impl FnOnce(&NodeId, &Member, &Cluster) -> Option<T> + Send + 'static,
 ) -> Result<ChangeResponse<T>, Problem> {
     let view = app.read_changed(move |state| {
-        let node = current_key(&node, state);
+        let node = state.latest_key(&node);
         state.members.get(&node).and_then(|member| view(&node, member, state)).ok_or_else(|| no_member(&node, state))
     });
     Ok(ChangeResponse(StatusCode::OK, view.await??))

@@ -10,7 +10,7 @@ use kernel::{AuthMethod, ChangeLogEntry, ChangeSubject, Digest, NodeId, PolicySt
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Difference, HistoryLinks, PolicyParts, current_key, name_of, non_empty, operator_name};
+use super::{Difference, HistoryLinks, PolicyParts, name_of, non_empty, operator_name};
 use sentences::Sentence;
 
 /// The values of `topic` in a change.
@@ -120,7 +120,7 @@ impl ChangeContext {
         let words = || changes.iter().flat_map(words_of);
         let keys = words().filter_map(key_in).chain(changes.iter().filter_map(|change| change.via));
         let named = |key: NodeId| {
-            let node = current_key(&key, state);
+            let node = state.latest_key(&key);
             let validator = state.validators.get(&node);
             let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
             let name = name_of(state, &node).or_else(|| non_empty(&validator?.name));

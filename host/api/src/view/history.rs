@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{
-    Cause, HistoryLinks, MemberChecks, RoundChecks, current_key, name_of, non_empty, nonzero_round, operator_name,
+    Cause, HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name,
 };
 use crate::kinds::AutomaticMove;
 
@@ -294,6 +294,11 @@ impl MoveView {
         }
     }
 
+    /// Converts a change that has just happened, so that the state still shows whether a check has caused it.
+    pub fn of_event(moved: &Move, state: &State) -> Self {
+        Self::of(moved, state).worded_for(state.members.get(&moved.node).is_some_and(|member| member.lacks_service()))
+    }
+
     /// Adds the cause of a policy's decision, and words the reason to fit it.
     #[must_use]
     pub fn caused_by(self, cause: Option<Cause>) -> Self {
@@ -335,7 +340,7 @@ impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
     pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
         let began = MoveView::of(moved, state).caused_by(cause);
-        let ban = state.members.get(&current_key(&moved.node, state)).and_then(|member| member.ban(state.meta.settled));
+        let ban = state.members.get(&state.latest_key(&moved.node)).and_then(|member| member.ban(state.meta.settled));
         let ban = ban.filter(|ban| Some(ban.until) == moved.until);
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
     }

@@ -97,11 +97,6 @@ pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
     if let Some(KeyStatus::Replaced { by, .. }) = state.key_status(key) { Some(*by) } else { None }
 }
 
-/// The last of a key's successors, or else the key itself.
-pub fn current_key(key: &NodeId, state: &State) -> NodeId {
-    state.latest_key(key)
-}
-
 /// An earlier key of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FormerKey {

@@ -28,8 +28,7 @@ impl Tally {
         match event {
             ClusterEvent::Round(record) => self.round(record),
             ClusterEvent::Moved(moved) => {
-                let lacks_service = state.members.get(&moved.node).is_some_and(|member| member.lacks_service());
-                let reason = MoveView::of(moved, state).worded_for(lacks_service).reason.unwrap_or_default();
+                let reason = MoveView::of_event(moved, state).reason.unwrap_or_default();
                 self.moved(&Move { reason, ..Move::clone(moved) }, &name(state, &moved.node))
             }
             ClusterEvent::Claimed { node, answer: Ok(paid) } => {

@@ -193,8 +193,7 @@ impl Events {
     }
 
     fn publish_move(&self, moved: &Move, state: &State) {
-        let lacks_service = state.members.get(&moved.node).is_some_and(|member| member.lacks_service());
-        let data = view::MoveView::of(moved, state).worded_for(lacks_service);
+        let data = view::MoveView::of_event(moved, state);
         if moved.to == Standing::Banned {
             self.publish(EventKind::Standing, moved.now_ms, &data);
             self.publish(EventKind::Ban, moved.now_ms, data);

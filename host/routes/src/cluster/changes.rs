@@ -1,7 +1,7 @@
 //! The log of changes, with its filters.
 
 use api::problem::Problem;
-use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, current_key};
+use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes};
 use axum::extract::State;
 use kernel::{LogIndex, NodeId};
 use rest::input::QueryParams;
@@ -88,7 +88,7 @@ pub async fn changes(
     app.history(
         freshness,
         move |store| {
-            let keys = node.map(|node| [node, part.group.read(|state| current_key(&node, state))]);
+            let keys = node.map(|node| [node, part.group.read(|state| state.latest_key(&node))]);
             let filter = Filter { query, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
             Ok((read_page(&part, &filter, seek, limit)?, store.changes_since()?))
         },

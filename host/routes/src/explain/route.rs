@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::current_key;
 use api::view::explanation::Explanation;
 use axum::extract::State;
 use kernel::{NodeId, RoundId};
@@ -57,7 +56,7 @@ pub async fn explain(
     let refused = part.alerts.refused_members().clone();
     let (round, shows_addresses) = (query.round.map(RoundId), app.shows_addresses(caller));
     let work = move || {
-        let (applied, node) = group.read(|state| (state.meta.applied, current_key(&node, state)));
+        let (applied, node) = group.read(|state| (state.meta.applied, state.latest_key(&node)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
         match crate::explain::explain(
             &group,

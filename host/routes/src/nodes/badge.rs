@@ -1,7 +1,7 @@
 //! A member's state and uptime as an image that its owner can embed.
 
 use api::problem::Problem;
-use api::view::{MemberCounts, current_key};
+use api::view::MemberCounts;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -37,7 +37,7 @@ pub async fn node_badge(
 ) -> Result<impl IntoResponse, Problem> {
     let (has_leader, now_ms) = leader_and_time(&app.part);
     let member = app.read(Freshness::LOCAL, move |state| {
-        let node = current_key(&node, state);
+        let node = state.latest_key(&node);
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         let mut counts = MemberCounts::default();
         counts.add(&node, member, state);

@@ -2,7 +2,7 @@
 
 use api::problem::{Code, Problem};
 use api::request::{BanBody, LiftBody};
-use api::view::{BanView, Banned, Bans, Changed, current_key};
+use api::view::{BanView, Banned, Bans, Changed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
@@ -34,7 +34,7 @@ pub async fn bans(
             let page = store.moves_to(Standing::Banned, seek, limit)?;
             let cause = |ban: &Move| match ban.by {
                 MoveCause::Policy(_) => {
-                    read_ban_cause(store, &group.read(|state| current_key(&ban.node, state)), ban.round)
+                    read_ban_cause(store, &group.read(|state| state.latest_key(&ban.node)), ban.round)
                 }
                 MoveCause::Host | MoveCause::Operator(_) => Ok(None),
             };

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use api::problem::{Code, Problem};
-use api::text::format_utc;
-use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, current_key, non_empty};
+use api::text::{by_name, format_utc};
+use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, non_empty};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -31,7 +31,6 @@ use crate::access::own::{OwnNodes, not_own};
 use crate::csv_file::{self, Format};
 use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_nodes};
-use crate::sorted::SortValue;
 
 pub use calendar::Calendar;
 pub(super) use calendar::parse_zone;
@@ -140,14 +139,14 @@ impl<'a> Selection<'a> {
 
     /// The nodes, each once, ordered by name and key.
     async fn find(&self, app: &App, freshness: Freshness, only: Option<&OwnNodes>) -> Result<Vec<Node>, Problem> {
-        let mut nodes = match self {
+        let nodes = match self {
             Self::Keys(texts) => {
                 let keys: Vec<NodeId> = match only {
                     Some(own) => texts.iter().map(|text| own.find(text)).collect::<Result<_, _>>()?,
                     None => find_nodes(app, Origin::Query("keys"), texts).await?,
                 };
                 let read = move |state: &Cluster| {
-                    let keys: BTreeSet<_> = keys.iter().map(|key| current_key(key, state)).collect();
+                    let keys: BTreeSet<_> = keys.iter().map(|key| state.latest_key(key)).collect();
                     keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()
                 };
                 app.read(freshness, read).await?.body
@@ -165,10 +164,8 @@ impl<'a> Selection<'a> {
                 app.history(freshness, move |store| store.past_nodes(&owner), join).await?.body
             }
         };
-        nodes.sort_by_cached_key(|node| {
-            (node.name.is_none(), node.name.as_deref().and_then(SortValue::of_name), node.earner.node)
-        });
-        Ok(nodes)
+        // Both lists are in the order of their keys.
+        Ok(by_name(nodes, |node| node.name.as_deref()))
     }
 }
 
@@ -194,7 +191,7 @@ impl Node {
 
     /// A node as its past owner knew it. Its balance belongs to somebody else.
     fn former(row: &PastOwner, state: &Cluster) -> Self {
-        let key = current_key(&row.node, state);
+        let key = state.latest_key(&row.node);
         Self {
             name: non_empty(&row.name),
             earned: None,

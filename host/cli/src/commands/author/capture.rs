@@ -13,7 +13,7 @@ use commands::text::{note, pluralize, print};
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
 use kernel::{Digest, Settings};
-use policy::{CaseWriter, Expected, FailedCall};
+use policy::{CaseWriter, Expected, FailedCall, unhex};
 use serde_json::json;
 
 use super::fault::{smallest_text, write_new_file};
@@ -388,11 +388,4 @@ pub fn inputs(view: &InputsView) -> Result<Inputs, String> {
         memory,
         settings,
     })
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> =
-        text.chars().map(|c| c.to_digit(16).and_then(|digit| digit.try_into().ok())).collect();
-    let digits = digits.filter(|digits| digits.len() % 2 == 0)?;
-    Some(digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit)).collect())
 }
