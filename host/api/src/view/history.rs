@@ -9,9 +9,7 @@ use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{
-    Cause, HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name,
-};
+use super::{Cause, HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name};
 use crate::kinds::AutomaticMove;
 
 /// A settled round in a list.

@@ -45,7 +45,8 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
         ("decided", "What was decided".into(), None, decided(explanation, background)),
         ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
     ];
-    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>), evidence: bool| {
+    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>),
+                   evidence: bool| {
         let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
         Section { kind: kind.into(), title, time_ms, sentences, evidence }
     };

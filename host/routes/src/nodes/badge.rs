@@ -17,6 +17,9 @@ use crate::path::PathParam;
 use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::rounds::days::DailyPresence;
 
+const GREEN: &str = "#16794f";
+const YELLOW: &str = "#7d5600";
+const RED: &str = "#b3202c";
 const GREY: &str = "#555f6e";
 /// Space on each side of a text, pixels.
 const PADDING: usize = 6;
@@ -41,24 +44,19 @@ pub async fn node_badge(
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         let mut counts = MemberCounts::default();
         counts.add(&node, member, state);
-        let word = match counts.others().next() {
-            _ if own_trouble(state, has_leader, now_ms).is_some() => "unknown",
-            Some((_, word)) => word,
-            None if member.hot.standing == Standing::Suspended => "suspended",
-            None => "up",
+        let (word, color) = match counts.others().next() {
+            _ if own_trouble(state, has_leader, now_ms).is_some() => ("unknown", YELLOW),
+            Some((_, word)) => (word, if counts.down + counts.banned + counts.expelled > 0 { RED } else { YELLOW }),
+            None if member.hot.standing == Standing::Suspended => ("suspended", RED),
+            None => ("up", GREEN),
         };
         // A name has no character that XML interprets.
         let name = if is_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
-        Ok::<_, Problem>((node, name, word))
+        Ok::<_, Problem>((node, name, word, color))
     });
-    let (node, name, word) = member.await?.body?;
+    let (node, name, word, color) = member.await?.body?;
     let ReadResponse { freshness, applied, body: days } =
         DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
-    let color = match word {
-        "up" => "#16794f",
-        "down" | "banned" | "suspended" | "expelled" => "#b3202c",
-        _ => "#7d5600",
-    };
     let share = days
         .total
         .map(|total| (format!("up in {} of rounds, {}", total.percent, pluralize(&total.days, "day", "days")), GREY));

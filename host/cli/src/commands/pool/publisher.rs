@@ -160,7 +160,10 @@ impl Publisher {
             }
             Ok(Err(error)) => Err(Failure::new(format!("cannot run `{command}`: {error}"), CommandLine::START_HINT)),
             Err(_) => Err(Failure::new(
-                format!("`{command}` did not end within {}, and was killed", exact_duration(self.time_limit.as_millis())),
+                format!(
+                    "`{command}` did not end within {}, and was killed",
+                    exact_duration(self.time_limit.as_millis())
+                ),
                 "name a command that only asks for a reload, or raise --timeout",
             )),
         }

@@ -64,7 +64,8 @@ pub async fn write(api: &ApiClient, explanation: &Explanation, file: &Path) -> R
         let message = format!("no policy decided about this node in round {round}");
         return Err(Failure::new(message, "choose another round with --round"));
     }
-    let store = || -> std::io::Result<()> { files::write_new(file, &serde_json::to_vec(&DecisionFile { node, calls })?) };
+    let store =
+        || -> std::io::Result<()> { files::write_new(file, &serde_json::to_vec(&DecisionFile { node, calls })?) };
     store().map_err(|error| failed(format!("the file cannot be written: {error}")))
 }
 
