@@ -88,8 +88,9 @@ pub use stopped::StoppedSuper;
 pub use usage::TableUsage;
 
 /// Size of the page cache, in bytes. It speeds up commits and reads of history. Reads of the state do not need it,
-/// because the kernel has the state in memory.
-const CACHE_BYTES: usize = 32 << 20;
+/// because the kernel has the state in memory. It also keeps every page that is written, so a larger one would fill with
+/// history for days, like a leak. With half of this, a checkpoint of 10,000 members writes some pages twice.
+const CACHE_BYTES: usize = 8 << 20;
 
 /// An open store. Reads run in parallel with a commit; commits run one at a time.
 #[derive(Debug)]
