@@ -5,7 +5,6 @@
 //! Invariants: a command is answered only when a majority has it on disk, and an unknown result is reported as unknown.
 //! A leader opens rounds only after it has applied an entry of its own term: by then it has every earlier settlement.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +31,7 @@ use crate::machine::Machine;
 use crate::members::ChangeOrigin;
 use crate::network::{Calls, Network};
 use crate::offer::{AcceptedOffer, OfferError, ReplicaOffer};
-use crate::propose::Forward;
+use crate::propose::Waiting;
 use crate::service::{self, Caller, RaftServer, Roster};
 use crate::start::{StartError, UnstartedReplica};
 use crate::time::ClusterClock;
@@ -73,8 +72,7 @@ pub(crate) struct Inner {
     pub(crate) spool_location: SpoolLocation,
     pub(crate) view: Arc<StateView>,
     pub(crate) calls: Calls,
-    /// Commands that are about to be forwarded together, by the replica id of their leader.
-    pub(crate) forwards: Mutex<BTreeMap<u64, Vec<Forward>>>,
+    pub(crate) waiting: Waiting,
     pub(crate) timing: Timing,
     pub(crate) blocking: BlockingMode,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -184,10 +182,18 @@ impl Group {
         self.inner.view.read(f)
     }
 
+    /// Like [`Group::read`], but returns `f` instead of waiting while commands are applied.
+    pub fn try_read<T, F: FnOnce(&State) -> T>(&self, f: F) -> Result<T, F> {
+        match self.inner.view.try_lock() {
+            Some(state) => Ok(f(&state)),
+            None => Err(f),
+        }
+    }
+
     /// Waits until this super has applied every command acknowledged anywhere before the call: later reads are
     /// linearizable. Returns the log index that it waited for.
     pub fn linearizable(&self) -> BoxFuture<'_, Result<LogIndex, GroupError>> {
-        Box::pin(self.inner.linearizable())
+        Box::pin(Inner::linearizable(&self.inner))
     }
 
     /// The current leadership, and its changes.

@@ -28,7 +28,7 @@
 //! - It tolerates supers that fail, but not supers that lie.
 //! - It does nothing without a majority. If a majority is lost for good, an operator must restore a backup.
 //! - It does not recognise a repeated command. After [`GroupError::Unknown`], a command may have been applied or not.
-//! - It has no leases for reads, so each linearizable read waits for a majority.
+//! - It has no leases for reads, so each linearizable read waits for a majority. Concurrent reads share that wait.
 //! - It checks no keys: the [`Connector`] and the server that supplies the [`Caller`] do.
 //!
 //! # Invariants

@@ -195,6 +195,10 @@ impl Machine {
         self.shared.state.read()
     }
 
+    pub(crate) fn try_lock_state(&self) -> Option<RwLockReadGuard<'_, State>> {
+        self.shared.state.try_read()
+    }
+
     /// The last applied entry, and the members at that point.
     pub fn last_applied(&self) -> LastApplied {
         self.shared.last_applied.read().clone()

@@ -7,7 +7,7 @@
 //!
 //! Invariant: the leader records which super proposed a command, from the key of the connection and never from the command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +17,10 @@ use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use parking_lot::Mutex;
 use store::Exclusion;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use wire::raft::{FORWARD_BYTES, FORWARD_COMMANDS};
 
 use crate::encoding;
@@ -33,6 +34,8 @@ use crate::types::{Proposal, RaftPlace, Types};
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two attempts while no leader is known. A change of leader ends the pause early.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How long a read waits for the one before it, which may have gone to a leader that has failed.
+const PREVIOUS_READ_WAIT: Duration = Duration::from_millis(10);
 
 pub(crate) type ProposeResult = Result<Result<Reply, Rejection>, GroupError>;
 
@@ -44,8 +47,18 @@ enum Attempt<T> {
     NotLeader(Option<u64>),
 }
 
-/// A command that waits to be forwarded.
-pub(crate) struct Forward {
+/// Proposals and reads that wait to be made together. A call to openraft or to the leader costs much more than a
+/// command.
+#[derive(Default)]
+pub(crate) struct Waiting {
+    /// By the id of the replica that gets them.
+    proposals: Mutex<BTreeMap<u64, Vec<WaitingProposal>>>,
+    reads: Mutex<Vec<oneshot::Sender<Result<LogIndex, GroupError>>>>,
+    /// Held during a read, so that more callers share the next one.
+    read_lock: tokio::sync::Mutex<()>,
+}
+
+struct WaitingProposal {
     command: Arc<Command>,
     result: oneshot::Sender<Attempt<ProposeResult>>,
 }
@@ -74,10 +87,7 @@ impl Inner {
                 break;
             }
             let batch: Vec<_> = pending.iter().filter_map(|at| commands.get(*at).cloned()).collect();
-            let attempts = match known_leader.take() {
-                Some(leader) if leader != core.id => Self::forward(inner, core, leader, batch, deadline).await,
-                _ => write_commands(core, &batch, deadline).await,
-            };
+            let attempts = Self::attempt(inner, core, known_leader.take().unwrap_or(core.id), batch, deadline).await;
             let mut next = None;
             let mut has_progress = false;
             for (at, attempt) in pending.into_iter().zip(attempts) {
@@ -114,9 +124,9 @@ impl Inner {
         answers.into_iter().map(|answer| answer.unwrap_or(Err(GroupError::Unknown))).collect()
     }
 
-    /// Forwards commands. Single commands that are proposed at the same moment share one call, which costs much more
-    /// than a command. No command waits for another call, because that one may go to a leader that has failed.
-    async fn forward(
+    /// Sends commands to the presumed leader. Single commands that are proposed at the same moment share one call.
+    /// No command waits for another call, because that one may go to a leader that has failed.
+    async fn attempt(
         inner: &Arc<Self>,
         core: &Core,
         leader: u64,
@@ -126,17 +136,17 @@ impl Inner {
         let command = match commands.as_slice() {
             // The leader refuses a whole call if it has a command that only a leader may propose.
             [command] if !command.is_leader_only() => Arc::clone(command),
-            _ => return inner.forward_commands(core, leader, &commands, deadline).await,
+            _ => return inner.send_commands(core, leader, &commands, deadline).await,
         };
         let (result, attempt) = oneshot::channel();
         let is_first = {
-            let mut forwards = inner.forwards.lock();
-            let waiting = forwards.entry(leader).or_default();
-            waiting.push(Forward { command, result });
+            let mut proposals = inner.waiting.proposals.lock();
+            let waiting = proposals.entry(leader).or_default();
+            waiting.push(WaitingProposal { command, result });
             waiting.len() == 1
         };
         if is_first {
-            runtime::spawn(Box::pin(Self::forward_waiting(Arc::clone(inner), leader)));
+            runtime::spawn(Box::pin(Self::send_waiting(Arc::clone(inner), leader)));
         }
         vec![
             timeout_at(deadline, attempt)
@@ -147,26 +157,30 @@ impl Inner {
         ]
     }
 
-    async fn forward_waiting(inner: Arc<Self>, leader: u64) {
+    async fn send_waiting(inner: Arc<Self>, leader: u64) {
         // Tasks that are ready to run add their commands first.
         tokio::task::yield_now().await;
-        let waiting = inner.forwards.lock().remove(&leader).unwrap_or_default();
-        let (commands, results): (Vec<_>, Vec<_>) = waiting.into_iter().map(|one| (one.command, one.result)).unzip();
+        let waiting = inner.waiting.proposals.lock().remove(&leader).unwrap_or_default();
+        let (commands, mut results): (Vec<_>, Vec<_>) = waiting.into_iter().map(|one| (one.command, one.result)).unzip();
         let Some(core) = inner.core.get() else { return };
-        let attempts = inner.forward_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT).await;
+        let sent = inner.send_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT);
+        let Some(attempts) = while_awaited(&mut results, sent).await else { return };
         for (result, attempt) in results.into_iter().zip(attempts) {
             let _has_given_up = result.send(attempt);
         }
     }
 
-    /// Forwards commands to the presumed leader, in calls of limited size.
-    async fn forward_commands(
+    /// Proposes commands here, or forwards them to another replica in calls of limited size.
+    async fn send_commands(
         &self,
         core: &Core,
         leader: u64,
         commands: &[Arc<Command>],
         deadline: Instant,
     ) -> Vec<Attempt<ProposeResult>> {
+        if leader == core.id {
+            return write_commands(core, commands, deadline).await;
+        }
         let Some(replica) = core.replica(leader) else {
             return commands.iter().map(|_| Attempt::NotLeader(None)).collect();
         };
@@ -236,7 +250,33 @@ impl Inner {
         }
     }
 
-    pub(crate) async fn linearizable(&self) -> Result<LogIndex, GroupError> {
+    /// Callers share a read only if it begins after their call. An earlier one could miss an acknowledged command.
+    pub(crate) async fn linearizable(inner: &Arc<Self>) -> Result<LogIndex, GroupError> {
+        let (result, read) = oneshot::channel();
+        let is_first = {
+            let mut waiting = inner.waiting.reads.lock();
+            waiting.push(result);
+            waiting.len() == 1
+        };
+        if is_first {
+            runtime::spawn(Box::pin(Self::read_for_waiting(Arc::clone(inner))));
+        }
+        read.await.unwrap_or(Err(GroupError::Stopped))
+    }
+
+    async fn read_for_waiting(inner: Arc<Self>) {
+        let _lock = timeout(PREVIOUS_READ_WAIT, inner.waiting.read_lock.lock()).await;
+        // Tasks that are ready to run join this read.
+        tokio::task::yield_now().await;
+        let mut results = std::mem::take(&mut *inner.waiting.reads.lock());
+        let Some(applied) = while_awaited(&mut results, inner.catch_up()).await else { return };
+        for result in results {
+            let _has_given_up = result.send(applied);
+        }
+    }
+
+    /// Gets the leader's read index, and waits until it is applied here.
+    async fn catch_up(&self) -> Result<LogIndex, GroupError> {
         let core = self.core()?;
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let mut metrics = core.raft.server_metrics();
@@ -317,6 +357,20 @@ impl Inner {
             }
         };
         timeout_at(deadline, reached).await.unwrap_or(Err(GroupError::NoLeader))
+    }
+}
+
+/// Runs `work` until it ends, or until all who wait for its results have given up.
+async fn while_awaited<R, T>(results: &mut [oneshot::Sender<R>], work: impl Future<Output = T>) -> Option<T> {
+    let abandoned = async {
+        for result in results {
+            result.closed().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        () = abandoned => None,
     }
 }
 

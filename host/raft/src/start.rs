@@ -27,6 +27,7 @@ use crate::machine::Watcher;
 use crate::network::{Calls, Connector, Network};
 use crate::offer::{OfferError, ReplicaOffer};
 use crate::open::{OpenError, OpenReplica, ReplicaFiles};
+use crate::propose::Waiting;
 use crate::runtime;
 use crate::service::Roster;
 use crate::time::{ClusterClock, SystemClock, WallClock};
@@ -225,7 +226,7 @@ impl Group {
             spool_location: options.spool_location,
             view,
             calls: Calls::new(dialer),
-            forwards: Mutex::default(),
+            waiting: Waiting::default(),
             timing: options.timing,
             blocking: options.blocking,
             leadership: watch::Sender::new(Leadership::default()),

@@ -42,6 +42,11 @@ impl StateLock {
         self.state.read()
     }
 
+    /// Like [`StateLock::read`]; `None` if that would have to wait.
+    pub fn try_read(&self) -> Option<RwLockReadGuard<'_, State>> {
+        self.state.try_read()
+    }
+
     /// Begins an update that readers wait for.
     pub fn update(&self) -> StateUpdate<'_> {
         let writer = self.writer.lock();

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use kernel::{ClusterEvent, State};
+use parking_lot::RwLockReadGuard;
 use tokio::sync::{broadcast, watch};
 
 use crate::group::Applied;
@@ -55,6 +56,10 @@ impl StateView {
         // `f` is called in one place, so that its code is not inlined twice.
         let state = self.machine.get().map(Machine::lock_state);
         f(state.as_deref().unwrap_or(&self.empty))
+    }
+
+    pub(crate) fn try_lock(&self) -> Option<RwLockReadGuard<'_, State>> {
+        self.machine.get()?.try_lock_state()
     }
 
     pub(crate) fn applied(&self) -> watch::Receiver<Applied> {

@@ -85,6 +85,31 @@ async fn a_leader_that_is_cut_off_commits_nothing_and_answers_no_linearizable_re
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_read_neither_joins_an_earlier_one_nor_waits_for_its_failed_leader() {
+    let (network, nodes) = group(3).await;
+    let slow = &nodes[2];
+    let start_read = || {
+        let group = slow.group.clone();
+        tokio::spawn(async move { group.linearizable().await })
+    };
+    network.set_delay(slow.key(), Duration::from_millis(10));
+    for ms in 0..25 {
+        let earlier = start_read();
+        tokio::time::sleep(Duration::from_millis(ms.into())).await;
+        in_time(nodes[0].group.propose(join(ms))).await.unwrap().unwrap();
+        in_time(slow.group.linearizable()).await.unwrap();
+        assert_eq!(slow.members(), usize::from(ms) + 1);
+        earlier.await.unwrap().unwrap();
+    }
+    nodes[0].isolate();
+    let _at_the_failed_leader = start_read();
+    let at = leader(&nodes[1..]).await;
+    in_time(nodes[1 + at].group.propose(join(25))).await.unwrap().unwrap();
+    tokio::time::timeout(Duration::from_secs(1), slow.group.linearizable()).await.unwrap().unwrap();
+    assert_eq!(slow.members(), 26);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_stops_transfers_leadership() {
     let (network, mut nodes) = group(3).await;
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
