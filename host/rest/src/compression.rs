@@ -2,8 +2,6 @@
 
 use axum::extract::Request;
 use axum::http::{Extensions, HeaderMap, HeaderValue, StatusCode, Version, header};
-use axum::middleware::Next;
-use axum::response::Response;
 use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
@@ -33,14 +31,16 @@ fn is_compressible(_: StatusCode, _: Version, headers: &HeaderMap, _: &Extension
     kinds.iter().any(|kind| content_type.starts_with(kind.as_bytes()))
 }
 
-/// Adapts requests and responses to compression. This must be outside of [`layer`].
-pub async fn adapt_headers(mut request: Request, next: Next) -> Response {
+/// Prepares a request for [`layer`].
+pub fn adapt_request(request: &mut Request) {
     // The layer answers 406 if the client accepts no available encoding. After a change, that would be misleading.
     if !request.method().is_safe() {
         request.headers_mut().remove(header::ACCEPT_ENCODING);
     }
-    let mut response = next.run(request).await;
-    let headers = response.headers_mut();
+}
+
+/// Corrects the headers of a response that has passed [`layer`].
+pub fn adapt_response(headers: &mut HeaderMap) {
     // A strong tag would promise that the compressed bytes are those of the uncompressed response.
     if headers.contains_key(header::CONTENT_ENCODING)
         && let Some(tag) = headers.get(header::ETAG).filter(|tag| !tag.as_bytes().starts_with(b"W/"))
@@ -48,5 +48,4 @@ pub async fn adapt_headers(mut request: Request, next: Next) -> Response {
     {
         headers.insert(header::ETAG, weak);
     }
-    response
 }

@@ -3,14 +3,15 @@
 
 use std::any::Any;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::App;
+use crate::{App, Context};
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, header};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::hex;
 use kernel::base::limits::STAGE_S;
@@ -20,7 +21,6 @@ use tower_http::catch_panic::CatchPanicLayer;
 use super::access::reject_cross_site;
 use super::capacity::RequestPermit;
 use super::compression;
-use super::tag::reject_unused_if_match;
 use super::unsent::Client;
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
@@ -32,17 +32,15 @@ pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// Adds the middleware to the routes.
 pub fn add_middleware(routes: Router, app: &App) -> Router {
-    routes
-        // The fallback for wrong methods is added later, so this layer does not apply to it.
-        .layer(from_fn(reject_unused_if_match))
-        .fallback(unknown_route)
-        .method_not_allowed_fallback(wrong_method)
-        .layer(from_fn_with_state(app.clone(), limit_request))
-        .layer(from_fn(reject_cross_site))
-        .layer(CatchPanicLayer::custom(panic_response))
-        .layer(from_fn_with_state(app.clone(), track_request))
-        .layer(compression::layer())
-        .layer(from_fn(compression::adapt_headers))
+    // From the outside in. Each call of `layer` and each function clones all inner ones for every request, so there
+    // are few.
+    let layers = (
+        from_fn_with_state(Arc::clone(&app.context), track_request),
+        compression::layer(),
+        CatchPanicLayer::custom(panic_response),
+        from_fn_with_state(Arc::new(app.clone()), limit_request),
+    );
+    routes.fallback(unknown_route).method_not_allowed_fallback(wrong_method).layer(layers)
 }
 
 async fn unknown_route(request: Request) -> Problem {
@@ -60,12 +58,14 @@ async fn wrong_method(request: Request) -> Problem {
 
 /// Assigns an id to the request, counts the request, and adds the id to an error response. All layers that can reject a
 /// request are inside of this one, so it covers their errors too.
-async fn track_request(State(app): State<App>, request: Request, next: Next) -> Response {
+async fn track_request(State(context): State<Arc<Context>>, mut request: Request, next: Next) -> Response {
     let began = Instant::now();
     let id = generate_request_id();
     let method = method_name(request.method());
-    let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str).to_string();
+    let matched = request.extensions().get::<MatchedPath>().cloned();
+    let route = matched.as_ref().map_or("none", MatchedPath::as_str);
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(client)| client.ip());
+    compression::adapt_request(&mut request);
     let mut response = next.run(request).await;
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
         if needs_warning(problem.code) {
@@ -86,14 +86,15 @@ async fn track_request(State(app): State<App>, request: Request, next: Next) -> 
         }
     }
     let headers = response.headers_mut();
+    compression::adapt_response(headers);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     if let Ok(id) = HeaderValue::from_str(&id) {
         headers.insert(REQUEST_ID, id);
     }
-    let metrics = &app.context().metrics;
-    metrics.count_request(method, &route, response.status().as_u16());
-    if ![super::events::ROUTE, super::watch::ROUTE].contains(&route.as_str()) {
+    let metrics = &context.metrics;
+    metrics.count_request(method, route, response.status().as_u16());
+    if ![super::events::ROUTE, super::watch::ROUTE].contains(&route) {
         metrics.request_seconds.observe(began.elapsed().as_secs_f64());
     }
     response
@@ -105,9 +106,12 @@ fn needs_warning(code: Code) -> bool {
     code.row().status >= 500 && code != Code::NotReady
 }
 
-/// Rejects requests over capacity, and requests that take too long. Only the start of the response is limited, because
-/// an event stream has no end.
-async fn limit_request(State(app): State<App>, mut request: Request, next: Next) -> Response {
+/// Rejects changes from other sites, requests over capacity, and requests that take too long. Only the start of the
+/// response is limited, because an event stream has no end.
+async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: Next) -> Response {
+    if let Err(cross_site) = reject_cross_site(&request) {
+        return cross_site.into_response();
+    }
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let permit = RequestPermit::new(&app.capacity.requests);
     let is_limited = !route.is_some_and(|route| super::health::UNLIMITED_ROUTES.contains(&route));

@@ -9,8 +9,6 @@ use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use kernel::{Digest, LogIndex};
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{SchemaType, Type};
@@ -125,15 +123,15 @@ impl<S: Sync> FromRequestParts<S> for IfNoneMatch {
 }
 
 /// Rejects `If-Match` on routes that would ignore it.
-pub async fn reject_unused_if_match(request: Request, next: Next) -> Response {
+pub(crate) fn reject_unused_if_match(request: &Request) -> Result<(), Problem> {
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let is_unused = !request.method().is_safe()
         && request.headers().contains_key(header::IF_MATCH)
         && route.is_some_and(|route| !IF_MATCH_ROUTES.contains(&route));
     if is_unused {
-        return Problem::new(Code::BadIfMatch, "this route does not support If-Match").into_response();
+        return Err(Problem::new(Code::BadIfMatch, "this route does not support If-Match"));
     }
-    next.run(request).await
+    Ok(())
 }
 
 /// Adds `If-Match` to the description of a change, if its route supports that header.

@@ -4,17 +4,15 @@ use api::problem::{Code, Problem};
 use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse as _, Response};
 use net::listen::proxy::ForwardedRequest;
 
 /// Rejects changes that a browser sends for a page of another origin. Browsers mark such requests with
 /// `Sec-Fetch-Site`, older browsers with `Origin`. Other clients send neither header.
-pub async fn reject_cross_site(request: Request, next: Next) -> Response {
-    if is_cross_site(request.method(), request.headers(), host_of(&request)) {
-        return Problem::of(Code::CrossSite).into_response();
+pub fn reject_cross_site(request: &Request) -> Result<(), Problem> {
+    if is_cross_site(request.method(), request.headers(), host_of(request)) {
+        return Err(Problem::of(Code::CrossSite));
     }
-    next.run(request).await
+    Ok(())
 }
 
 /// The host that the client used. Trusted proxies report it, HTTP/1 has it in a header, and HTTP/2 in the URI.

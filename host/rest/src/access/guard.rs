@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{Caller, OperatorAuth, Right};
 use crate::input::ReadLevel;
 use crate::route_table::Operation;
+use crate::tag::reject_unused_if_match;
 use crate::{App, Routes};
 
 /// How often the token of a stream or download is checked again.
@@ -51,6 +52,7 @@ impl Guard {
 }
 
 async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Result<Response, Problem> {
+    reject_unused_if_match(&request)?;
     let (app, right) = (&guard.app, guard.right_of(&request));
     if right.role(app.context.public_reads).is_none() {
         return Ok(next.run(request).await);
