@@ -1,6 +1,7 @@
 //! Responses with a body and the freshness of the data.
 
 use axum::Json;
+use axum::body::Bytes;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use kernel::{LogIndex, State};
@@ -72,21 +73,21 @@ impl<T: Serialize> IntoResponse for ReadResponse<T> {
 #[derive(Clone, Debug)]
 pub struct Rendered {
     content_type: &'static str,
-    pub bytes: Vec<u8>,
+    pub bytes: Bytes,
 }
 
 impl Rendered {
     pub fn json(view: &impl Serialize) -> Self {
         // Views are plain structs with string keys, so serialising them cannot fail.
-        Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default() }
+        Self { content_type: "application/json", bytes: serde_json::to_vec(view).unwrap_or_default().into() }
     }
 
-    pub const fn svg(image: String) -> Self {
-        Self { content_type: "image/svg+xml", bytes: image.into_bytes() }
+    pub fn svg(image: String) -> Self {
+        Self { content_type: "image/svg+xml", bytes: image.into() }
     }
 
-    pub const fn text(text: String) -> Self {
-        Self { content_type: "text/plain; charset=utf-8", bytes: text.into_bytes() }
+    pub fn text(text: String) -> Self {
+        Self { content_type: "text/plain; charset=utf-8", bytes: text.into() }
     }
 }
 

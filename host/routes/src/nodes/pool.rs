@@ -1,7 +1,7 @@
 //! The pool of checked endpoints, for load balancers and service discovery.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use api::problem::Problem;
 use api::view::{OldPoolView, OldReason, PoolEntryView, PoolState, PoolView, nonzero_round};
@@ -13,9 +13,9 @@ use kernel::checks::pool::PoolEntry;
 use kernel::checks::service::Endpoint;
 use kernel::policies::decide::Slot;
 use kernel::{Digest, LogIndex, NodeId, RoundId};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use rest::input::{QueryParams, ReadLevel};
-use rest::tag::IfNoneMatch;
+use rest::tag::{IfNoneMatch, Tag};
 use serde::{Deserialize, Serialize};
 use supernode::SuperPart;
 use utoipa::{IntoParams, ToSchema};
@@ -33,22 +33,31 @@ const STATE_HEADER: &str = "pingward-pool";
 
 /// The pool of the latest state that anybody asked about. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct PoolCache(Arc<Mutex<(LogIndex, Arc<PoolSnapshot>)>>);
+pub struct PoolCache(Arc<RwLock<(LogIndex, Arc<PoolSnapshot>)>>);
 
 impl PoolCache {
     /// Reads the pool, at most once for each log index.
     pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
-        let mut cached = self.0.lock();
-        let (applied, snapshot) = &mut *cached;
-        if *applied != state.meta.applied {
-            let rows: Vec<Row> = state.pool().into_iter().map(Row::from).collect();
-            // Most commands do not change the pool, and then its listing need not be built again.
-            if rows != snapshot.rows {
-                *snapshot = Arc::new(PoolSnapshot { rows, listing: OnceLock::new() });
-            }
-            *applied = state.meta.applied;
+        let cached = self.0.upgradable_read();
+        if cached.0 == state.meta.applied {
+            return Arc::clone(&cached.1);
         }
-        Arc::clone(snapshot)
+        let rows: Vec<Row> = state.pool().into_iter().map(Row::from).collect();
+        let old = OldPoolView::of(state);
+        // Most commands do not change the pool, and then its listings stay valid.
+        let snapshot = if rows == cached.1.rows && old == cached.1.old {
+            Arc::clone(&cached.1)
+        } else {
+            Arc::new(PoolSnapshot { rows, old, listings: Mutex::default() })
+        };
+        *RwLockUpgradableReadGuard::upgrade(cached) = (state.meta.applied, Arc::clone(&snapshot));
+        snapshot
+    }
+
+    /// Like [`PoolCache::of`]; `None` if that would have to read the pool.
+    fn stored(&self, state: &Cluster) -> Option<Arc<PoolSnapshot>> {
+        let cached = self.0.try_read()?;
+        (cached.0 == state.meta.applied).then(|| Arc::clone(&cached.1))
     }
 }
 
@@ -57,9 +66,14 @@ impl PoolCache {
 pub struct PoolSnapshot {
     /// In order of key.
     rows: Vec<Row>,
-    /// Built at its first use, when the state is no longer locked.
-    listing: OnceLock<Listing>,
+    /// Set if the pool is old on all supers.
+    old: Option<OldPoolView>,
+    /// The latest listing of each selection that a client has asked for.
+    listings: Mutex<BTreeMap<Selection, Arc<Listing>>>,
 }
+
+/// A format, and a class or `None` for all classes.
+type Selection = (PoolFormat, Option<u32>);
 
 #[derive(Debug, PartialEq, Eq)]
 struct Row {
@@ -75,11 +89,13 @@ impl From<PoolEntry<'_>> for Row {
     }
 }
 
+/// A response that is ready to be sent.
 #[derive(Debug)]
 struct Listing {
-    entries: Vec<PoolEntryView>,
-    /// The digest of the entries of each class that has any; `None` stands for all classes.
-    digests: BTreeMap<Option<u32>, Digest>,
+    /// The fields besides the entries.
+    head: PoolView,
+    tag: Tag,
+    body: Rendered,
 }
 
 impl PoolSnapshot {
@@ -95,19 +111,26 @@ impl PoolSnapshot {
         self.rows.binary_search_by_key(&node, |row| &row.node).is_ok()
     }
 
-    fn listing(&self) -> &Listing {
-        self.listing.get_or_init(|| {
-            let view = |row: &Row| PoolEntryView::new(&row.node, &row.name, row.class, &row.endpoint);
-            let entries: Vec<_> = self.rows.iter().map(view).collect();
-            let mut classes = BTreeMap::<Option<u32>, Vec<&PoolEntryView>>::new();
-            for entry in &entries {
-                for class in [None, Some(entry.class)] {
-                    classes.entry(class).or_default().push(entry);
-                }
-            }
-            let digests = classes.into_iter().map(|(class, entries)| (class, digest(&entries))).collect();
-            Listing { entries, digests }
-        })
+    fn stored_listing(&self, selection: Selection, head: &PoolView) -> Option<Arc<Listing>> {
+        self.listings.lock().get(&selection).filter(|listing| listing.head == *head).cloned()
+    }
+
+    /// Renders and stores a listing. This takes long, so the state must not be locked.
+    fn render_listing(&self, selection: Selection, head: PoolView) -> Arc<Listing> {
+        let (format, class) = selection;
+        let rows = self.rows.iter().filter(|row| class.is_none_or(|class| class == row.class));
+        let entries: Vec<_> =
+            rows.map(|row| PoolEntryView::new(&row.node, &row.name, row.class, &row.endpoint)).collect();
+        // Clients can name any number of classes that have no entries.
+        let is_stored = class.is_none() || !entries.is_empty();
+        let entries_digest = (!entries.is_empty()).then(|| digest(&entries).to_string());
+        let tag = digest(&(format, head.state, &head.old, &head.transport, entries_digest)).into();
+        let body = render(format, PoolView { entries, ..head.clone() });
+        let listing = Arc::new(Listing { head, tag, body });
+        if is_stored {
+            self.listings.lock().insert(selection, Arc::clone(&listing));
+        }
+        listing
     }
 }
 
@@ -116,7 +139,7 @@ fn digest(value: &impl Serialize) -> Digest {
 }
 
 /// The form of the list.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PoolFormat {
     #[default]
@@ -188,21 +211,31 @@ pub async fn pool(
     QueryParams(query): QueryParams<PoolQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
-    let (class, format) = (query.class, query.format.unwrap_or_default());
-    let work = move || {
-        let (has_leader, now_ms) = leader_and_time(&part);
-        let read = |state: &Cluster| (pool.of(state), without_entries(state, has_leader, now_ms));
-        let ReadResponse { applied, body: (snapshot, view), .. } = part.group.read(|state| freshness.read(state, read));
-        let listing = snapshot.listing();
-        let entries_digest = listing.digests.get(&class).map(ToString::to_string);
-        let (state, tag) = (view.state, digest(&(format, view.state, &view.old, &view.transport, entries_digest)));
-        let entries = listing.entries.iter().filter(|entry| class.is_none_or(|class| class == entry.class));
-        let body = if known.has(&tag.into()) { Rendered::text(String::new()) } else { render(format, view, entries) };
-        let read = ReadResponse { freshness, applied, body: (tag, body) };
-        ([(STATE_HEADER, state.name())], Tagged::cacheable(read, &known))
+    let selection = (query.format.unwrap_or_default(), query.class);
+    let (has_leader, now_ms) = leader_and_time(&app.part);
+    let stored = app.part.group.try_read(|state| {
+        let snapshot = app.caches.pool.stored(state)?;
+        let head = without_entries(state, &snapshot, has_leader, now_ms);
+        Some((state.meta.applied, snapshot.stored_listing(selection, &head)?))
+    });
+    let (applied, listing) = match stored.ok().flatten() {
+        Some(stored) => stored,
+        None => {
+            let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
+            let work = move || {
+                let (applied, snapshot, head) = part.group.read(|state| {
+                    let snapshot = pool.of(state);
+                    let head = without_entries(state, &snapshot, has_leader, now_ms);
+                    (state.meta.applied, snapshot, head)
+                });
+                let stored = snapshot.stored_listing(selection, &head);
+                (applied, stored.unwrap_or_else(|| snapshot.render_listing(selection, head)))
+            };
+            app.capacity.lists.run(app.capacity_timeout(), work).await?
+        }
     };
-    app.capacity.lists.run(app.capacity_timeout(), work).await
+    let read = ReadResponse { freshness, applied, body: (listing.tag.clone(), listing.body.clone()) };
+    Ok(([(STATE_HEADER, listing.head.state.name())], Tagged::cacheable(read, &known)))
 }
 
 /// Whether this super has a leader, and the cluster's time in ms since 1970.
@@ -218,13 +251,13 @@ pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Opt
     if has_leader { is_late.then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) }
 }
 
-fn without_entries(state: &Cluster, has_leader: bool, now_ms: u64) -> PoolView {
+fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
     let meta = &state.meta;
     let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
     let transport = state.active(Slot::Check).and_then(|(_, row)| row.description.transport);
     let is_on = state.check_mode() != CheckMode::Off;
     let trouble = own_trouble(state, has_leader, now_ms).filter(|_| is_on || !has_leader);
-    let shared = OldPoolView::of(state);
+    let shared = pool.old.clone();
     let (since, since_ms) =
         shared.as_ref().map_or((meta.settled, meta.settled_ms), |old| (RoundId(old.since_round), old.since_ms));
     let old = trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
@@ -243,9 +276,10 @@ fn without_entries(state: &Cluster, has_leader: bool, now_ms: u64) -> PoolView {
     }
 }
 
-fn render<'a>(format: PoolFormat, view: PoolView, entries: impl Iterator<Item = &'a PoolEntryView>) -> Rendered {
+fn render(format: PoolFormat, view: PoolView) -> Rendered {
+    let entries = view.entries.iter();
     match format {
-        PoolFormat::Json => Rendered::json(&PoolAnswer::Pool(PoolView { entries: entries.cloned().collect(), ..view })),
+        PoolFormat::Json => Rendered::json(&PoolAnswer::Pool(view)),
         PoolFormat::HttpSd => Rendered::json(&PoolAnswer::Targets(entries.map(TargetGroup::from).collect())),
         PoolFormat::Lines => Rendered::text(entries.flat_map(|entry| [entry.address.as_str(), "\n"]).collect()),
     }
@@ -262,7 +296,8 @@ mod tests {
     fn the_pool_is_stale_without_a_leader_or_without_rounds() {
         let mut state = TestCluster::new(Settings::default(), 1).state;
         state.meta.settings.set_unchecked("checks.mode", "observe").unwrap();
-        let after = |ms: u64, has_leader| without_entries(&state, has_leader, state.meta.settled_ms + ms).state;
+        let pool = PoolSnapshot::default();
+        let after = |ms: u64, has_leader| without_entries(&state, &pool, has_leader, state.meta.settled_ms + ms).state;
         assert_eq!(after(35_000, true), PoolState::Current);
         assert_eq!([after(35_001, true), after(0, false)], [PoolState::Stale; 2]);
     }
