@@ -87,12 +87,39 @@ impl App {
         let has_level = move |state: &State| state.has_level(level);
         // A feature level never falls, so an old state can confirm it.
         Ok(level == FeatureLevel(0)
-            || self.read(Freshness::LOCAL, has_level).await?.body
+            || self.peek(has_level).await?
             || self.read(self.await_linearizable().await?, has_level).await?.body)
     }
 
-    /// Reads a few rows of the state. This runs on a blocking thread, because a commit locks the state until its data
-    /// is on disk.
+    /// Asks the state whether a request can be answered without the log. `None` means that it must be proposed.
+    ///
+    /// The leader proposes without asking a majority first. Its state is old only if it was just replaced, and `apply`
+    /// checks the request again. An answer is final, so it always comes from a linearizable read.
+    pub(crate) async fn answer_from_state<T: Send + 'static>(
+        &self,
+        answer: impl Fn(&State) -> Option<T> + Clone + Send + 'static,
+    ) -> Result<Option<T>, Problem> {
+        let leads = self.part.group.leadership().borrow().ready;
+        if leads && self.peek(answer.clone()).await?.is_none() {
+            return Ok(None);
+        }
+        self.await_linearizable().await?;
+        self.peek(answer).await
+    }
+
+    /// Looks something up in the local state. Waking another thread would take longer than `look_up`, so it runs on
+    /// this one unless the state is locked.
+    pub(crate) async fn peek<T: Send + 'static>(
+        &self,
+        look_up: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, Problem> {
+        match self.part.group.try_read(look_up) {
+            Ok(found) => Ok(found),
+            Err(look_up) => Ok(self.read(Freshness::LOCAL, look_up).await?.body),
+        }
+    }
+
+    /// Reads some rows of the state. This runs on a blocking thread, because a settlement locks the state for long.
     pub(crate) fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,

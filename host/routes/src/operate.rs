@@ -83,15 +83,15 @@ pub fn require_text(field: &str, text: &str) -> Result<(), Problem> {
 /// Returns an error that names the first node that is not a member. The kernel would reject the change without naming
 /// the node. A repeated request gets its first answer, even if the member was forgotten since.
 pub async fn require_members(app: &App, key: Option<Digest>, nodes: Vec<NodeId>) -> Result<(), Problem> {
-    let missing = app.read(app.await_linearizable().await?, move |state| {
+    let missing = app.answer_from_state(move |state| {
         if key.is_some_and(|key| state.answered_request(&key).is_some()) {
             return None;
         }
-        let node = nodes.into_iter().find(|node| !state.members.contains_key(node))?;
+        let node = nodes.iter().copied().find(|node| !state.members.contains_key(node))?;
         let is_super = state.meta.seats.iter().any(|row| row.holder.node == node);
         Some(if is_super { Rejection::WrongRole.into() } else { unknown_node(&node, state) })
     });
-    missing.await?.body.map_or(Ok(()), Err)
+    missing.await?.map_or(Ok(()), Err)
 }
 
 /// Logs a reply that has the wrong kind for its command, and returns an internal error.

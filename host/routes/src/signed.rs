@@ -10,7 +10,6 @@ use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, body, parse_object};
 
 use crate::App;
-use crate::response::Freshness;
 
 /// Verifies the envelope in a request, and returns the command that its payload asks for, if all supers know it.
 pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Result<Command, Problem> {
@@ -42,7 +41,7 @@ pub async fn verify<T>(
 /// An invalid request must not cost the leader anything, so the local state answers if it can.
 async fn own_cluster(app: &App) -> Result<ClusterId, Problem> {
     let cluster = |state: &State| state.is_created().then(|| state.meta.cluster.clone());
-    match app.read(Freshness::LOCAL, cluster).await?.body {
+    match app.peek(cluster).await? {
         Some(cluster) => Ok(cluster),
         None => {
             let read = app.read(app.await_linearizable().await?, cluster).await?;

@@ -15,7 +15,7 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::apply_change;
 use crate::path::PathParam;
-use crate::response::{ChangeResponse, Freshness, ReadResponse};
+use crate::response::{ChangeResponse, ReadResponse};
 
 /// How long the check of a token waits for the leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,8 +29,8 @@ pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<
         let _may_fail = tokio::time::timeout(LEADER_TIMEOUT, group.linearizable()).await;
     }
     let found =
-        app.read(Freshness::LOCAL, move |state| state.operators().find(|other| other.digest == digest).cloned());
-    Ok(found.await?.body.map(|operator| (operator, group.now_ms())))
+        app.peek(move |state| state.operators().find(|other| other.digest == digest).cloned());
+    Ok(found.await?.map(|operator| (operator, group.now_ms())))
 }
 
 /// Lists the named operators, also those whose tokens have expired.

@@ -1,12 +1,14 @@
 //! Claims: the owner of a node signs a request to move its earned points to a wallet.
 
+use std::sync::Arc;
+
 use api::envelope::Envelope;
 use api::payload::{ClaimPayload, Payload as _};
 use api::problem::Problem;
 use api::view::Paid;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::{Claimed, Command, Rejection, Reply};
+use kernel::{Claim, Claimed, Command, Rejection, Reply};
 
 use crate::App;
 use crate::operate::unexpected_reply;
@@ -49,17 +51,15 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
     let command = read_command(app, request, ClaimPayload::KIND).await?;
     let Command::Claim(claim) = command else { return Err(unexpected_command(&command)) };
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
-    let read = app.read(app.await_linearizable().await?, move |state| {
-        let prior = (state.answer_to_claim(&claim), state.first_claim_digest(&claim));
-        let has_wallet = state.wallets.contains_key(&claim.node);
-        (claim, prior, state.meta.settings.interval_ms, has_wallet)
-    });
-    let (claim, (prior_reply, digest), interval_ms, has_wallet) = read.await?.body;
-    let expires_ms = claim.expires_ms;
-    let repeated = matches!(prior_reply, Some(Ok(_) | Err(Rejection::Overclaim { .. })));
-    let reply = match prior_reply {
-        Some(answer) => answer,
-        None => part.group.propose(Command::Claim(claim)).await?,
+    let Claim { node, digest: own_digest, expires_ms, .. } = claim;
+    let asked = Arc::new(claim.clone());
+    let prior =
+        app.answer_from_state(move |state| Some((state.answer_to_claim(&asked)?, state.first_claim_digest(&asked))));
+    let prior = prior.await?;
+    let repeated = matches!(prior, Some((Ok(_) | Err(Rejection::Overclaim { .. }), _)));
+    let (reply, digest) = match prior {
+        Some(prior) => prior,
+        None => (part.group.propose(Command::Claim(claim)).await?, own_digest),
     };
     match reply {
         Ok(Reply::Claimed(Claimed { paid, earned, wallet, .. })) => {
@@ -67,8 +67,11 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
             Ok(ClaimOutcome { result: Ok(paid), repeated })
         }
         Ok(reply) => Err(unexpected_reply(&reply)),
-        Err(Rejection::SlowDown) => Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms)),
-        Err(Rejection::UnknownNode) if has_wallet => Err(Problem::from(Rejection::UnknownNode).hint(
+        Err(Rejection::SlowDown) => {
+            let interval_ms = app.peek(|state| state.meta.settings.interval_ms).await?;
+            Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms))
+        }
+        Err(Rejection::UnknownNode) if app.peek(move |state| state.wallets.contains_key(&node)).await? => Err(Problem::from(Rejection::UnknownNode).hint(
             "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
         )),
         Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, expires_ms)), repeated }),

@@ -1,5 +1,7 @@
 //! Transfers: the owner of a wallet signs a request to move points to another wallet.
 
+use std::sync::Arc;
+
 use api::envelope::Envelope;
 use api::payload::{Payload as _, TransferPayload};
 use api::problem::Problem;
@@ -25,14 +27,12 @@ pub async fn transfer(State(app): State<App>, request: Request) -> Result<Change
     let command = read_command(&app, request, TransferPayload::KIND).await?;
     let Command::Transfer(transfer) = command else { return Err(unexpected_command(&command)) };
     // A transfer that changes nothing is answered from the state, so that clients cannot fill the log.
-    let read = app.read(app.await_linearizable().await?, move |state| {
-        (state.answer_to_transfer(&transfer), state.first_transfer_digest(&transfer), transfer)
-    });
-    let (prior_reply, digest, transfer) = read.await?.body;
-    let expires_ms = transfer.expires_ms;
-    let reply = match prior_reply {
-        Some(answer) => answer,
-        None => part.group.propose(Command::Transfer(transfer)).await?,
+    let (asked, own_digest, expires_ms) = (Arc::new(transfer.clone()), transfer.digest, transfer.expires_ms);
+    let prior = app
+        .answer_from_state(move |state| Some((state.answer_to_transfer(&asked)?, state.first_transfer_digest(&asked))));
+    let (reply, digest) = match prior.await? {
+        Some(prior) => prior,
+        None => (part.group.propose(Command::Transfer(transfer)).await?, own_digest),
     };
     let reply = reply.map_err(|reject| Problem::of_signed(reject, expires_ms))?;
     let Reply::Transferred(done) = reply else { return Err(unexpected_reply(&reply)) };
