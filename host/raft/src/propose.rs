@@ -161,7 +161,8 @@ impl Inner {
         // Tasks that are ready to run add their commands first.
         tokio::task::yield_now().await;
         let waiting = inner.waiting.proposals.lock().remove(&leader).unwrap_or_default();
-        let (commands, mut results): (Vec<_>, Vec<_>) = waiting.into_iter().map(|one| (one.command, one.result)).unzip();
+        let (commands, mut results): (Vec<_>, Vec<_>) =
+            waiting.into_iter().map(|one| (one.command, one.result)).unzip();
         let Some(core) = inner.core.get() else { return };
         let sent = inner.send_commands(core, leader, &commands, Instant::now() + PROPOSE_TIMEOUT);
         let Some(attempts) = while_awaited(&mut results, sent).await else { return };

@@ -11,6 +11,7 @@ use hyper::Request;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
+use net::keys::NodeKey;
 use rest::capacity::REQUESTS;
 use serde_json::json;
 use test_cluster::kit::try_until;
@@ -22,29 +23,23 @@ use crate::followers::{ATTACH_TIMEOUT, FollowerProcess};
 use crate::group::SUPERS;
 use crate::process::SuperProcess;
 
-/// Number of members that the commands refer to.
-const MEMBERS: u64 = 100;
 /// Length of a round, ms.
 const ROUND_MS: u64 = 10_000;
 
 /// A group of supers with some members. Dropping it kills the supers.
 pub(crate) struct ApiGroup {
     supers: Vec<SuperProcess>,
-    members: Arc<[String]>,
+    pub(crate) members: Vec<NodeKey>,
 }
 
 impl ApiGroup {
-    pub(crate) fn start(folder: &Path) -> Result<Self> {
+    pub(crate) fn start(folder: &Path, count: u32) -> Result<Self> {
         let supers = SuperProcess::group(None, folder, ROUND_MS, SUPERS.into())?;
         let first = supers.first().context("no super")?;
         // The followers only join. Their keys stay members when they are gone.
-        let followers = FollowerProcess::start(MEMBERS, &supers)?;
-        try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(first.members()? >= MEMBERS))?;
-        drop(followers);
-        let page = first.json(&format!("/v1/nodes?role=follower&limit={MEMBERS}"))?;
-        let nodes = page.get("nodes").and_then(|nodes| nodes.as_array()).context("no `nodes` in /v1/nodes")?;
-        let members = nodes.iter().map(|node| node["node"].as_str().map(str::to_owned)).collect::<Option<_>>();
-        Ok(Self { members: members.context("no `node` in /v1/nodes")?, supers })
+        let followers = FollowerProcess::start(count.into(), &supers)?;
+        try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(first.members()? >= u64::from(count)))?;
+        Ok(Self { supers, members: (0..count).map(|number| followers.key(number)).collect() })
     }
 
     /// Measures changes of members' classes at the leader.
@@ -56,7 +51,8 @@ impl ApiGroup {
         for _ in 0..clients.min(REQUESTS) {
             connections.push(Mutex::new(connect(leader.rest).await?));
         }
-        let (connections, members) = (Arc::new(connections), Arc::clone(&self.members));
+        let connections = Arc::new(connections);
+        let members: Arc<[String]> = self.members.iter().map(|key| key.id().to_string()).collect();
         let (host, bearer, reason) =
             (leader.rest.to_string(), format!("Bearer {}", leader.token()?), reason.to_owned());
         let set_class = move |number: usize| {
@@ -75,7 +71,7 @@ impl ApiGroup {
         run_clients(clients, time, set_class).await
     }
 
-    fn leader(&self) -> Result<&SuperProcess> {
+    pub(crate) fn leader(&self) -> Result<&SuperProcess> {
         let leads = |process: &&SuperProcess| {
             process.json("/v1/status").is_ok_and(|status| status.get("leader") == status.get("node"))
         };
@@ -83,7 +79,7 @@ impl ApiGroup {
     }
 }
 
-async fn connect(address: SocketAddr) -> Result<SendRequest<String>> {
+pub(crate) async fn connect(address: SocketAddr) -> Result<SendRequest<String>> {
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
     let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
@@ -91,7 +87,7 @@ async fn connect(address: SocketAddr) -> Result<SendRequest<String>> {
     Ok(sender)
 }
 
-async fn send(connection: &mut SendRequest<String>, request: Request<String>) -> Result<()> {
+pub(crate) async fn send(connection: &mut SendRequest<String>, request: Request<String>) -> Result<()> {
     connection.ready().await?;
     let response = connection.send_request(request).await?;
     let status = response.status();

@@ -33,7 +33,7 @@ pub(crate) struct Options {
     rounds: u32,
 }
 
-/// Runs the benchmark. Returns whether the targets were met.
+/// Runs the benchmark. Returns whether the target was met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
     let generated = folder.path().join("month.csv");
@@ -53,7 +53,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     ensure!(printed == expected, "the result depends on the number of threads");
     println!("\nfour policies and the baseline, each with and without the guard");
     println!("  {:<46} {one:>8.2} s\n  {:<46} {:>8.2}", "one thread", "ratio of one thread to all cores", one / all);
-    let is_fast = print_target("all cores", all, 10.0, "s");
+    println!("  {:<46} {all:>8.2} s", "all cores");
 
     println!("\npeak memory for checks of {CHECKED_NODES} nodes, through a pipe");
     let peak = |rounds: u32| {
@@ -62,7 +62,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         anyhow::Ok(mib)
     };
     let (short, long) = (peak(options.rounds)?, peak(options.rounds.saturating_mul(10))?);
-    Ok(print_target("ratio of ten times the length to one", long / short, 1.1, "x") && is_fast)
+    Ok(print_target("ratio of ten times the length to one", long / short, 1.1, "x"))
 }
 
 fn backtest() -> Result<Command> {

@@ -14,6 +14,7 @@ use test_cluster::kit::find_program;
 
 use self::engine::EngineProcess;
 pub(crate) use self::engine::{AS_ENGINE, run_engine};
+pub(crate) use self::peers::start_nginx;
 use self::peers::{Exporter, Nginx};
 use crate::figures::{Samples, print_target};
 

@@ -1,69 +1,63 @@
-//! The cost of a claim's proof: the same claims in a cluster at feature level 4, which has no proofs, and at the newest.
+//! Signed claims over the REST API, against the rate that their verifications allow.
+//!
+//! Every super must verify a claim, because none trusts another with a member's points. The leader also verifies it
+//! before it enters the log, which counts against the result. Owners sign on their own machines, so the claims are
+//! signed beforehand.
 
-use anyhow::{Result, bail};
-use kernel::base::cbor;
-use kernel::{Claim, Command, FeatureLevel, LogIndex, Settings};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use hyper::Request;
+use hyper::header::HOST;
+use kernel::base::envelope::CLAIM_TYPE;
+use kernel::base::limits::CLAIMS_ROUND;
+use net::cluster_time::system_time_ms;
+use net::keys::NodeKey;
 use serde_json::json;
-use store::{Disk, Store};
+use tokio::task::JoinSet;
 
-use crate::cluster::{BenchCluster, DefaultPolicies, SIGNERS};
-use crate::figures::Samples;
+use crate::api_clients::{ApiGroup, connect, send};
+use crate::figures::print_minimum;
+use crate::group::SUPERS;
+use crate::verifications::measure_limit;
 
-/// Claims of each member, of one point each.
-const CLAIMS: u64 = 5;
+const CLIENTS: usize = 64;
 
-/// A cluster whose members have earned points, and the measurements of their claims.
-struct Claimants {
-    cluster: BenchCluster,
-    times: Samples,
-    bytes: usize,
-}
+/// Each member makes as many claims as one round allows. Returns whether the target was met.
+pub(crate) async fn run(group: &ApiGroup, time: Duration) -> Result<bool> {
+    let leader = group.leader()?;
+    let line = |key: &NodeKey| json!({ "node": key.id().to_string(), "points": CLAIMS_ROUND, "round": 0 });
+    let lines: Vec<_> = group.members.iter().map(line).collect();
+    leader.send("/v1/compensations", &json!({ "lines": lines, "reason": "points to claim" }).to_string())?;
+    let status = leader.json("/v1/status")?;
+    let (cluster, expires_ms) =
+        (status.get("cluster").context("no `cluster` in /v1/status")?, system_time_ms() + 600_000);
 
-impl Claimants {
-    fn new(policies: &DefaultPolicies, level: FeatureLevel) -> Result<Self> {
-        let store = Store::open(&Disk::memory(), u64::MAX)?;
-        let mut cluster =
-            BenchCluster::at_level(store, SIGNERS, &policies.initial_policies(), Settings::default(), level)?;
-        (0..5).try_for_each(|_| cluster.settle(policies))?;
-        Ok(Self { cluster, times: Samples::default(), bytes: 0 })
-    }
-
-    fn apply(&mut self, claim: Claim) -> Result<()> {
-        let (command, state) = (Command::Claim(claim), &mut self.cluster.state);
-        self.bytes += cbor::to_vec(&command)?.len();
-        let index = LogIndex(state.meta.applied.0 + 1);
-        if let Err(rejection) = self.times.time(|| state.apply(index, &command)).reply {
-            bail!("the kernel rejected a claim of the benchmark: {rejection:?}");
+    let mut clients = Vec::new();
+    for client in 0..CLIENTS {
+        let mut requests = Vec::new();
+        for sequence in 1..=CLAIMS_ROUND {
+            let payload = json!({ "cluster": cluster, "sequence": sequence, "expires_ms": expires_ms, "amount": 1 });
+            for key in group.members.iter().skip(client).step_by(CLIENTS) {
+                let body = serde_json::to_string(&key.envelope(CLAIM_TYPE, payload.to_string().as_bytes()))?;
+                requests.push(Request::post("/v1/claims").header(HOST, leader.rest.to_string()).body(body)?);
+            }
         }
-        Ok(())
+        clients.push(requests);
     }
-
-    /// Prints and returns the median time in µs and the mean size in bytes.
-    fn print(&self, name: &str) -> (f64, usize) {
-        let (us, bytes) = (self.times.ms(50) * 1_000.0, self.bytes / self.times.count().max(1));
-        println!("  {name:<18} `apply` takes {us:>6.1} us, the command has {bytes} bytes");
-        (us, bytes)
+    let (count, began, mut tasks) = (clients.iter().map(Vec::len).sum::<usize>(), Instant::now(), JoinSet::new());
+    for requests in clients {
+        let mut connection = connect(leader.rest).await?;
+        tasks.spawn(async move {
+            for request in requests {
+                send(&mut connection, request).await?;
+            }
+            anyhow::Ok(())
+        });
     }
-}
-
-/// Measures both kinds of claims in turn, and prints the figures.
-pub(crate) fn run() -> Result<()> {
-    let policies = DefaultPolicies::admit()?;
-    let mut without = Claimants::new(&policies, FeatureLevel::FOUR)?;
-    let mut with = Claimants::new(&policies, FeatureLevel::NEWEST)?;
-    for sequence in 1..=CLAIMS {
-        for member in 0..SIGNERS {
-            let claim = with.cluster.signed_claim(member, sequence, &json!(1))?;
-            without.apply(Claim { proof: None, via: None, ..claim.clone() })?;
-            with.apply(claim)?;
-        }
-    }
-    println!("\n{} claims, medians", with.times.count());
-    let ((plain_us, plain_bytes), (us, bytes)) = (without.print("without a proof"), with.print("with a proof"));
-    println!(
-        "  with a proof, a claim takes {:.1} times as long, and {} more bytes in the log",
-        us / plain_us,
-        bytes - plain_bytes
-    );
-    Ok(())
+    tasks.join_all().await.into_iter().collect::<Result<()>>()?;
+    let per_second = count as f64 / began.elapsed().as_secs_f64();
+    println!("\n{count} signed claims of {CLIENTS} clients: {per_second:.0}/s");
+    let limit = measure_limit(SUPERS.into(), time / 2)?;
+    Ok(print_minimum("signed claims, against verifications alone", per_second / limit, 0.5))
 }

@@ -6,7 +6,7 @@
 //! Their replicas and clients run in this process, without TLS and HTTP, and a super that does not lead forwards the
 //! commands. The output also shows the duration of an append with fdatasync, because all figures depend on it.
 //!
-//! The output ends with the cost of a signed claim, from [`crate::claims`].
+//! The output ends with signed claims, from [`crate::claims`].
 
 use std::fs::File;
 use std::io::Write as _;
@@ -49,12 +49,12 @@ pub(crate) struct Options {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
-    let processes = ApiGroup::start(folder.path())?;
+    // The number of members decides how long their claims take.
+    let members = u32::try_from(options.seconds.saturating_mul(options.turns).clamp(1, 32) * 128)?;
+    let processes = ApiGroup::start(folder.path(), members)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let met = runtime.block_on(measure(options, &processes))?;
-    drop((runtime, processes));
-    crate::claims::run()?;
-    Ok(met)
+    Ok(met & runtime.block_on(crate::claims::run(&processes, Duration::from_secs(options.seconds)))?)
 }
 
 async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
@@ -81,18 +81,14 @@ async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
         let another = print_median("another", another).context("no turn")?;
         let network = print_median("network", network).context("no turn")?;
         if let Some(peer) = print_median("etcd", peer) {
-            println!(
-                "  over the network, against etcd: {:.2} x the commands, {:.2} x the median latency",
-                network.per_second / peer.per_second,
-                network.times.ms(50) / peer.times.ms(50)
-            );
-            let (name, ratio) =
-                (format!("the log with {clients} clients, against etcd"), leader.per_second / peer.per_second);
-            met &= match clients {
-                64 => print_minimum(&name, ratio, 1.5),
-                512 => print_minimum(&name, ratio, 2.0),
-                _ => true,
-            };
+            let (ratio, latency) = (network.per_second / peer.per_second, network.times.ms(50) / peer.times.ms(50));
+            println!("  over the network, against etcd: {ratio:.2} x the commands, {latency:.2} x the median latency");
+            if let 64 | 512 = clients {
+                let (log_ratio, log_target) =
+                    (leader.per_second / peer.per_second, if clients == 64 { 1.5 } else { 2.0 });
+                met &= print_minimum(&format!("the API with {clients} clients, against etcd"), ratio, 1.0);
+                met &= print_minimum(&format!("the log with {clients} clients, against etcd"), log_ratio, log_target);
+            }
         }
         met &= clients != 512
             || print_minimum(

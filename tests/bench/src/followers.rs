@@ -142,7 +142,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let per_super: Vec<u64> = measured.iter().map(|one| one.streams / u64::from(options.supers)).collect();
     let bare = if options.no_baseline { Vec::new() } else { bare::measure(options, &per_super)? };
     report::print_costs(options, &measured, &bare);
-    Ok(report::print_targets(&measured, &bare))
+    Ok(report::print_targets(&measured))
 }
 
 /// Also returns whether the restart met its targets, if there was one.

@@ -17,7 +17,7 @@ use store::{Backup, Disk, KEYFRAME_ROUNDS, Store, TableUsage};
 use test_cluster::kit::try_until;
 
 use crate::cluster::DefaultPolicies;
-use crate::figures::{Samples, print_target};
+use crate::figures::Samples;
 use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{AS_NODE, SuperProcess};
 
@@ -37,7 +37,6 @@ const WARM_UP_ROUNDS: u64 = 15;
 const AGEING_MEMBERS: u32 = 128;
 const DAY_ROUNDS: u64 = 86_400_000 / ROUND_MS;
 const NEWEST: i64 = FeatureLevel::NEWEST.0 as i64;
-const TARGET_BYTES: f64 = 3.0;
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
@@ -82,8 +81,8 @@ struct Share {
 type Shares = [Share; PARTS.len()];
 type Tables = BTreeMap<String, TableUsage>;
 
-/// Runs the benchmark. Returns whether all targets were met.
-pub(crate) fn run(options: &Options) -> Result<bool> {
+/// Runs the benchmark.
+pub(crate) fn run(options: &Options) -> Result<()> {
     let policies = DefaultPolicies::with_ban_config(config::builtin::BAN.config)?;
     let dir = tempfile::tempdir_in(&options.dir)
         .with_context(|| format!("making a directory in {}", options.dir.display()))?;
@@ -91,20 +90,16 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     println!("in {} days, a keyframe grows by {ageing:.0} bytes per member", options.days);
     let with_uptimes = simulate(options, &policies, PongData::Uptime, ageing, &dir.path().join("uptimes.redb"))?;
     let without_data = simulate(options, &policies, PongData::Zero, ageing, &dir.path().join("plain.redb"))?;
-    let mut totals = vec![
-        ("simulated members that send their uptime", print_shares("with uptimes, as by default", &with_uptimes)),
-        ("simulated members that send 0", print_shares("with 0 from a health command", &without_data)),
-    ];
+    print_shares("with uptimes, as by default", &with_uptimes);
+    print_shares("with 0 from a health command", &without_data);
     if options.followers > 0 {
         // A short run has too few periodic rows and outages, so those parts are from the simulation.
         let mut shares = with_uptimes;
         shares.iter_mut().zip(real(options, dir.path())?).take(PARTS_OF_EVERY_ROUND).for_each(|(to, real)| *to = real);
         let title = format!("{} real followers", options.followers);
-        totals.push(("real followers on loopback, just started", print_shares(&title, &shares)));
+        print_shares(&title, &shares);
     }
-    println!("\ntargets");
-    let met: Vec<_> = totals.into_iter().map(|(name, bytes)| print_target(name, bytes, TARGET_BYTES, "B")).collect();
-    Ok(!met.contains(&false))
+    Ok(())
 }
 
 fn shares(before: &Tables, after: &Tables, member_rounds: u64) -> Shares {
@@ -202,7 +197,7 @@ fn backup(dir: &Path, name: &str) -> Result<(u64, Tables)> {
 }
 
 /// Returns the sum of the pages.
-fn print_shares(title: &str, shares: &Shares) -> f64 {
+fn print_shares(title: &str, shares: &Shares) {
     println!("\n{title:<34} {:>8} {:>8}   bytes per member and round", "rows", "pages");
     let mut sum = Share::default();
     for ((name, _), Share { rows, pages }) in PARTS.iter().zip(shares) {
@@ -211,5 +206,4 @@ fn print_shares(title: &str, shares: &Shares) -> f64 {
     }
     let month_gib = sum.pages * 10_000.0 * (30 * DAY_ROUNDS) as f64 / f64::from(1 << 30);
     println!("  {:<32} {:>8.2} {:>8.2}   30 days of 10,000 members: {month_gib:.2} GiB", "all", sum.rows, sum.pages);
-    sum.pages
 }

@@ -8,6 +8,7 @@
 //! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- checks
 //! cargo run --release --bin bench -- commits
+//! cargo run --release --bin bench -- pool
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
 //! cargo run --release --bin bench -- audit
@@ -42,12 +43,14 @@ mod load;
 mod memory;
 mod native;
 mod payout;
+mod pool;
 mod process;
 mod records;
 mod runtimes;
 mod settle;
 mod soak;
 mod start;
+mod verifications;
 
 use std::process::ExitCode;
 
@@ -81,8 +84,10 @@ enum Command {
     Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
     Checks(checks::Options),
-    /// Measure commits per second of three supers: from clients of their API, and of the log alone.
+    /// Measure commits per second of three supers: from clients of their API, of the log alone, and of signed claims.
     Commits(commits::Options),
+    /// Measure reads of a large pool, whole and unchanged, beside nginx.
+    Pool(pool::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
@@ -128,13 +133,14 @@ fn run(command: Command) -> anyhow::Result<bool> {
     Ok(match command {
         Command::All => run_all()?,
         Command::Growth(options) => growth::run(&options)?,
-        Command::History(options) => history::run(&options)?,
+        Command::History(options) => history::run(&options).map(|()| true)?,
         Command::Settle(options) => settle::run(&options)?,
         Command::Start(options) => start::run(&options)?,
         Command::Load => load::run().map(|()| true)?,
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
+        Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
@@ -153,7 +159,7 @@ fn run_all() -> anyhow::Result<bool> {
     let round_ms = if std::thread::available_parallelism()?.get() < 4 { 2_000 } else { 1_000 };
     let followers = format!("followers --count 10000 --seconds 20 --round-ms {round_ms}");
     // `growth` reads the peak memory of this process, so it comes first.
-    for line in ["growth", "settle", "load", "commits", "records", &followers, "memory"] {
+    for line in ["growth", "settle", "load", "commits", "pool", "records", &followers, "memory"] {
         println!("\n== bench {line}");
         met &= run(Cli::parse_from(["bench"].into_iter().chain(line.split(' '))).command)?;
         summary += &format!("bench {line}\n{}", figures::take_targets());

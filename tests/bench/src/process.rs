@@ -238,7 +238,7 @@ impl SuperProcess {
             .map(drop)
     }
 
-    fn get(&self, route: &str) -> Result<Answer> {
+    pub(crate) fn get(&self, route: &str) -> Result<Answer> {
         call(self.rest, "GET", route, &[], "")
     }
 }

@@ -4,10 +4,13 @@
 //! Each client submits a record of 256 bytes to a follower. Before the next one, it waits until that follower has
 //! verified and stored the sealed record. In the rows `own`, the follower is the author of the records, and one
 //! signature covers all records that it forwards together. In the rows `signed`, each record has the signature of
-//! another author, which a super and every validator verify. The clients run in the nodes' process, and do not
+//! another author, which every super and validator verifies. The clients run in the nodes' process, and do not
 //! use the REST API.
-
-mod verifications;
+//!
+//! The baseline for signed records counts only the verifications that a seal needs. A quorum of validators must verify,
+//! because nobody has to trust a super, or a third of the validators. One super must verify before it orders a record,
+//! because validators would never seal the batch of a forged one. Every super also verifies before it charges the fee,
+//! and the other validators do so that no batch waits for a failed one. That work counts against the result.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,11 +35,11 @@ use supernode::SuperPart;
 use tokio::sync::oneshot;
 use validator::ValidatorPart;
 
-use self::verifications::NecessaryVerifications;
 use crate::commits::measure_fdatasync;
 use crate::etcd::Etcd;
 use crate::figures::{Samples, print_minimum, print_target};
 use crate::runtimes::NodeRuntimes;
+use crate::verifications::measure_limit;
 
 const BODY_BYTES: usize = 256;
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -119,13 +122,11 @@ async fn measure(options: &Options) -> Result<bool> {
                     met &= print_minimum("sealed records, against etcd's puts", rate / puts.per_second, 1.0);
                 }
                 (true, MANY_CLIENTS, _) => {
-                    let necessary = NecessaryVerifications::measure(least_quorum(options.validators), time / 2)?;
-                    println!("{necessary}");
-                    met &= print_minimum(
-                        "signed records, against verifications alone",
-                        rate / necessary.records_per_second(),
-                        0.5,
-                    );
+                    let (necessary, made) =
+                        (1 + least_quorum(options.validators), 1 + options.supers + options.validators);
+                    println!("  a seal needs {necessary} verifications of a record, and the nodes make {made}");
+                    let limit = measure_limit(necessary, time / 2)?;
+                    met &= print_minimum("signed records, against verifications alone", rate / limit, 0.5);
                 }
                 _ => {}
             }

@@ -28,8 +28,7 @@ pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<
         // Operators must be able to read a super that is cut off. `apply` checks the token of a change again.
         let _may_fail = tokio::time::timeout(LEADER_TIMEOUT, group.linearizable()).await;
     }
-    let found =
-        app.peek(move |state| state.operators().find(|other| other.digest == digest).cloned());
+    let found = app.peek(move |state| state.operators().find(|other| other.digest == digest).cloned());
     Ok(found.await?.map(|operator| (operator, group.now_ms())))
 }
 

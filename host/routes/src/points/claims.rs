@@ -71,9 +71,11 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
             let interval_ms = app.peek(|state| state.meta.settings.interval_ms).await?;
             Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms))
         }
-        Err(Rejection::UnknownNode) if app.peek(move |state| state.wallets.contains_key(&node)).await? => Err(Problem::from(Rejection::UnknownNode).hint(
-            "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
-        )),
+        Err(Rejection::UnknownNode) if app.peek(move |state| state.wallets.contains_key(&node)).await? => {
+            Err(Problem::from(Rejection::UnknownNode).hint(
+                "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
+            ))
+        }
         Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, expires_ms)), repeated }),
     }
 }

@@ -35,6 +35,24 @@ fn start_server(name: &str, command: &mut Command, address: SocketAddr) -> Resul
     Ok(process)
 }
 
+/// Starts one process of nginx with the directives of a `server`, which listens on `address`.
+pub(crate) fn start_nginx(
+    program: &Path,
+    dir: &Path,
+    connections: u32,
+    server: &str,
+    address: SocketAddr,
+) -> Result<Process> {
+    let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;"));
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; events {{ worker_connections {connections}; }}\n\
+         http {{ access_log off; {}\nserver {{ {server} }} }}",
+        folders.join(" ")
+    );
+    fs::write(dir.join("nginx.conf"), config)?;
+    start_server("nginx", Command::new(program).args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir), address)
+}
+
 /// Serves the time of its start. The port of `http` is also open at the own address of each follower.
 pub(super) struct Nginx {
     pub(super) http: SocketAddr,
@@ -55,23 +73,17 @@ impl Nginx {
 
         // A wildcard would also open the port to other machines.
         let own: String = (0..followers).map(|at| format!("listen {}:{};\n", own_address(at), http.port())).collect();
-        let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path .;"));
         let (connections, now) = (followers + 4_096, net::cluster_time::system_time_ms() / 1_000);
         ensure!(
             net::listen::raise_descriptor_limit() > connections.into(),
             "too few file descriptors: raise `ulimit -n`"
         );
-        let config = format!(
-            "daemon off; master_process off; pid nginx.pid; events {{ worker_connections {connections}; }}\n\
-             http {{ access_log off; {}\nserver {{ {own} listen {http} backlog=4096; listen {https} ssl backlog=4096;\n\
+        let server = format!(
+            "{own} listen {http} backlog=4096; listen {https} ssl backlog=4096;\n\
              ssl_certificate nginx.pem; ssl_certificate_key nginx.pem; ssl_protocols TLSv1.3;\n\
-             location = {PATH} {{ return 200 {now}; }} }} }}",
-            folders.join(" ")
+             location = {PATH} {{ return 200 {now}; }}"
         );
-        fs::write(dir.join("nginx.conf"), config)?;
-        let mut command = Command::new(program);
-        command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir);
-        Ok(Self { http, https, _process: start_server("nginx", &mut command, https)? })
+        Ok(Self { http, https, _process: start_nginx(program, dir, connections, &server, https)? })
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context, Result};
 use config::PeerAddress;
 use follower::role::{FollowerView, run as run_follower};
+use kernel::Digest;
 use kernel::checks::service::Service;
 use net::keys::NodeKey;
 use rest::bus::Events;
@@ -50,10 +51,20 @@ impl FollowerProcess {
         Ok(Self(Worker::start(AS_FOLLOWERS, &arguments)?))
     }
 
+    /// The key of the follower with this number.
+    pub(crate) fn key(&self, number: u32) -> NodeKey {
+        follower_key(self.0.id(), number)
+    }
+
     /// How often one of the followers has lost all its streams.
     pub(super) fn losses(&mut self) -> Result<u64> {
         self.0.ask()
     }
+}
+
+/// Each process has other keys, so its followers are new members.
+fn follower_key(process: u32, number: u32) -> NodeKey {
+    NodeKey::from_seed(&Digest::of(format!("{process} {number}").as_bytes()).0)
 }
 
 /// An address on loopback that only the follower with this number uses.
@@ -93,7 +104,7 @@ pub(crate) fn run_followers(arguments: &str) -> Result<()> {
                 let _has_ended = watched.wait_for(FollowerView::is_attached).await.is_err();
                 drop(permit);
             });
-            let mut settings = follower_settings(NodeKey::generate()?, cluster, &supers, &events);
+            let mut settings = follower_settings(follower_key(std::process::id(), number), cluster, &supers, &events);
             (settings.connect_from, settings.connect_port) = (Some(own_address(number)), connect_port);
             if port != 0 {
                 settings.service = Some(Service::new(port, "", "")?);

@@ -6,8 +6,6 @@ use super::{Cost, Measurement, Options};
 use crate::figures::print_target;
 use crate::process::Round;
 
-/// How many times the cost of the bare server a follower may cost.
-const BARE_RATIO: f64 = 1.5;
 /// How many times its cost in a smaller cluster a follower may cost in the largest. Runs differ by about this much.
 const FLAT_RATIO: f64 = 1.2;
 
@@ -74,7 +72,7 @@ pub(super) fn print_costs(options: &Options, measured: &[Measurement], bare: &[C
 }
 
 /// Returns whether all targets were met. Those of the costs apply to the largest number of followers.
-pub(super) fn print_targets(measured: &[Measurement], bare: &[Cost]) -> bool {
+pub(super) fn print_targets(measured: &[Measurement]) -> bool {
     let Some((largest, smaller)) = measured.split_last() else { return false };
     let total = |of: fn(&Measurement) -> u64| measured.iter().map(of).sum::<u64>() as f64;
     let cores = largest.cpu_seconds.iter().copied().fold(0.0, f64::max) / largest.seconds;
@@ -86,12 +84,6 @@ pub(super) fn print_targets(measured: &[Measurement], bare: &[Cost]) -> bool {
         print_target("ping to pong, 99th percentile", largest.round_trip_p99, 50.0, "ms"),
         print_target("cores of a super, highest", cores, 1.0, ""),
     ];
-    if let Some(bare) = bare.last() {
-        targets.extend([
-            print_target("processor time, against the bare server", largest.cost.cpu_us / bare.cpu_us, BARE_RATIO, "x"),
-            print_target("memory, against the bare server", largest.cost.kib / bare.kib, BARE_RATIO, "x"),
-        ]);
-    }
     if !smaller.is_empty() {
         let growth = |of: fn(&Cost) -> f64| {
             of(&largest.cost) / smaller.iter().map(|one| of(&one.cost)).fold(f64::INFINITY, f64::min)

@@ -37,6 +37,10 @@ impl Worker {
         self.read()
     }
 
+    pub(super) fn id(&self) -> u32 {
+        self.0.id()
+    }
+
     pub(super) fn usage(&self) -> Result<Usage> {
         Usage::of(self.0.id())
     }
