@@ -6,6 +6,7 @@ use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
+use kernel::members::reason::for_failed_checks;
 use kernel::{FeatureLevel, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -145,7 +146,11 @@ pub struct ObjectionView {
 impl ObjectionView {
     /// Converts an objection.
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
-        let contested = objection.contested.as_ref();
+        let (contested, member) = (objection.contested.as_ref(), state.members.get(node));
+        let reason = contested.map(|contested| {
+            let is_for_checks = |member: &Member| member.lacks_service() && contested.round == Some(member.hot.excluded_at);
+            if member.is_some_and(is_for_checks) { for_failed_checks(&contested.reason) } else { contested.reason.clone() }
+        });
         Self {
             node: node.to_string(),
             name: name_of(state, node),
@@ -159,8 +164,8 @@ impl ObjectionView {
             contested_standing: contested.map(|contested| contested.standing.name().into()),
             contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
             contested_until_round: objection.ban_until.map(|until| until.0),
-            contested_reason: contested.and_then(|contested| non_empty(&contested.reason)),
-            in_force: state.members.get(node).map(|member| member.is_restricted_by(objection)),
+            contested_reason: reason.filter(|reason| !reason.is_empty()),
+            in_force: member.map(|member| member.is_restricted_by(objection)),
         }
     }
 }
