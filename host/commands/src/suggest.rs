@@ -22,7 +22,10 @@ const USUAL_WORDS: &[(&[&str], &str)] = &[
     (&["stop", "restart", "down"], "Ctrl-C or SIGTERM stops a node, and `pingward run` starts it again"),
     (&["list", "ls", "ps", "peers"], "`pingward nodes` lists the nodes"),
     (&["info"], "`pingward status` shows how a node is doing"),
-    (&["cluster status", "cluster info"], "`pingward cluster members` shows the supers, and `pingward status` one node"),
+    (
+        &["cluster status", "cluster info"],
+        "`pingward cluster members` shows the supers, and `pingward status` one node",
+    ),
     (&["balance", "wallet", "points"], "`pingward accounts` shows a node's points"),
     (&["invite"], "`pingward token create` invites a node"),
     (&["earnings --month"], "choose a month with `--from 2027-01 --to 2027-01`"),

@@ -148,8 +148,13 @@ impl ObjectionView {
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
         let (contested, member) = (objection.contested.as_ref(), state.members.get(node));
         let reason = contested.map(|contested| {
-            let is_for_checks = |member: &Member| member.lacks_service() && contested.round == Some(member.hot.excluded_at);
-            if member.is_some_and(is_for_checks) { for_failed_checks(&contested.reason) } else { contested.reason.clone() }
+            let is_for_checks =
+                |member: &Member| member.lacks_service() && contested.round == Some(member.hot.excluded_at);
+            if member.is_some_and(is_for_checks) {
+                for_failed_checks(&contested.reason)
+            } else {
+                contested.reason.clone()
+            }
         });
         Self {
             node: node.to_string(),

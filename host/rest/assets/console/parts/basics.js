@@ -22,7 +22,8 @@ export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.no
 export const standingOf = (node) => (node.expelled ? "expelled" : node.retired ? "retired" : node.standing);
 const keepFlag = (part, at) => (at % 2 ? html`<span class="nowrap">${part}</span>` : part);
 /** A key or command, which one click selects. No line ends inside a flag. */
-export const code = (text) => text && html`<code>${String(text).split(/(?<= )(--[a-z-]{1,20})/).map(keepFlag)}</code>`;
+export const code = (text) => text &&
+  html`<code class=${/^pingward /.test(text) ? "command" : undefined}>${String(text).split(/(?<= )(--[a-z-]{1,20})/).map(keepFlag)}</code>`;
 export const empty = (text) => html`<p class="empty">${withCode(text)}</p>`;
 /** Shows the parts between backticks as commands. It is only for our own texts, not for reasons. */
 export const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));

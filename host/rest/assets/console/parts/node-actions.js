@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/preact.js";
 import { get, send } from "../lib/api.js";
-import { count, exactDuration, nodeName, time } from "../lib/format.js";
+import { compareTexts, count, exactDuration, nodeName, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { Facts, Notice, badge, code } from "./basics.js";
 import { ExactField, LengthField, readLength } from "./fields.js";
@@ -167,7 +167,7 @@ export const acceptLoss = {
       get("v1/nodes?role=follower&connected=false&sort=last_answer_ago_ms&limit=100"),
     ]);
     const failed = rounds[0].checks?.mode === "enforce" ? rounds[0].checks.failed : 0;
-    const names = nodes.filter((node) => node.queued).map(nodeName);
+    const names = nodes.filter((node) => node.queued).map(nodeName).sort(compareTexts);
     return {
       effect: html`<p>The ban policy judges all nodes again. ${count(rounds[0].down, "missing node")} can get strikes.</p>
         ${names.length > 0 && html`<p>Not connected: ${names.join(", ")}${next && " and others"}.</p>`}

@@ -1,24 +1,26 @@
 // Short tables, and long lists in pages.
 
 import { html } from "../vendor/preact.js";
+import { NONE } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { route, setQuery } from "../lib/router.js";
 import { useStore } from "../lib/store.js";
 import { Loaded, empty } from "./basics.js";
 
 /**
- * `columns` maps each heading to a function that returns a row's cell. On a phone, each row becomes a block,
- * unless `essential` names the headings that stay there.
+ * `columns` maps each heading to a function that returns a row's cell. On a phone, each row becomes a block if it
+ * has more than three cells or `stacks` is set, unless `essential` names the headings that stay there.
  * `numbers` are the headings of the columns that are aligned right, and `total` maps headings to the cells of a last row.
  */
-export function Table({ rows, columns, none, numbers = [], essential, total, rowKey = (_, at) => at }) {
+export function Table({ rows, columns, none, numbers = [], essential, total, stacks, rowKey = (_, at) => at }) {
   if (rows.length === 0) return none && empty(none);
   const names = Object.keys(columns);
   const style = (name) =>
     [numbers.includes(name) && "number", essential?.includes(name) === false && "wide"].filter(Boolean).join(" ");
-  const cells = (cellOf) =>
-    names.map((name) => html`<td data-label=${name} class=${style(name)}><div>${cellOf(name)}</div></td>`);
-  return html`<table class=${names.length > 3 && !essential ? "stacks" : ""}>
+  const cell = (name, content) =>
+    html`<td data-label=${name} class="${style(name)} ${content === NONE ? "none" : ""}"><div>${content}</div></td>`;
+  const cells = (cellOf) => names.map((name) => cell(name, cellOf(name)));
+  return html`<table class=${stacks || (names.length > 3 && !essential) ? "stacks" : ""}>
     <thead><tr>${names.map((name) => html`<th scope="col" class=${style(name)}>${name}</th>`)}</tr></thead>
     <tbody>${rows.map((row, at) => html`<tr key=${rowKey(row, at)}>${cells((name) => columns[name](row))}</tr>`)}</tbody>
     ${total && html`<tfoot><tr>${cells((name) => total[name])}</tr></tfoot>`}

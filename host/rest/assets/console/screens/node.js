@@ -216,8 +216,12 @@ function useSuccessor(item, query, error) {
 function NoNode({ item, resource }) {
   const candidates = resource.error?.candidates;
   const link = (key) => html`<p><a class="mono" href="#/nodes/${key}">${key}</a></p>`;
+  const problem =
+    resource.error?.code === "unknown_node" && !/^[0-9a-f]{64}$/i.test(item)
+      ? html`<${Notice} tone="warn" title="No node has the name or the key ${item}" />`
+      : html`<${Loaded} from=${resource} />`;
   return html`<${Page} title="Node">
-    ${candidates ? html`<${Card} title="Several nodes match ${item}">${candidates.map(link)}<//>` : html`<${Loaded} from=${resource} />`}
+    ${candidates ? html`<${Card} title="Several nodes match ${item}">${candidates.map(link)}<//>` : problem}
     <a href="#/nodes">Show all nodes</a>
   <//>`;
 }

@@ -39,8 +39,10 @@ function StateNotice({ pool }) {
 
 function Stats({ size, last }) {
   const failed = last?.failed > 0 ? html`<a href="#/nodes?sort=check">Show the reasons</a>` : "in the last round";
+  const others = last?.passed - size;
+  const note = others > 0 ? `not counting ${number(others)} in maintenance or held back` : size === 1 ? "endpoint" : "endpoints";
   return html`<div class="stats">
-    <${Stat} label="In the pool" value=${number(size)} note=${size === 1 ? "endpoint" : "endpoints"} />
+    <${Stat} label="In the pool" value=${number(size)} note=${note} />
     <${Stat} label="Checks passed" value=${number(last?.passed)} note="in the last round" />
     <${Stat} label="Checks failed" value=${number(last?.failed)} note=${failed} />
     <${Stat} label="Unknown" value=${number(last?.unknown)} note="no check that counts" />

@@ -44,7 +44,7 @@ function Proof({ record, wanted }) {
     : "this page's code and the validators' keys";
   return html`<${Card} title="Proof">
     <${Loaded} from=${{ data: checks }}>
-      ${() => html`<${Verdict} checks=${checks} state=${record.state} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} />`}
+      ${() => html`<${Verdict} checks=${checks} state=${record.state} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
     <//>
     <h3>What this check trusts</h3>
     <p>

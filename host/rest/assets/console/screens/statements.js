@@ -1,7 +1,7 @@
 // The latest statement of all balances and standings, and the validators that check the rounds for it.
 
 import { html } from "../vendor/preact.js";
-import { NONE, capitalize, number, time } from "../lib/format.js";
+import { NONE, capitalize, compareTexts, nodeName, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Loaded, Notice, Page, code, empty, nodeLink } from "../parts/basics.js";
 import { Table } from "../parts/table.js";
@@ -11,6 +11,8 @@ const COLUMNS = {
   "Checked through round": (validator) => validator.checked_round ?? NONE,
   Problem: (validator) => validator.problem ?? NONE,
 };
+
+const byName = (a, b) => compareTexts(nodeName(a), nodeName(b));
 
 function Content({ latest, next_round: next, off_reason: offReason, quorum, round, validators }) {
   const facts = latest && {
@@ -27,7 +29,7 @@ function Content({ latest, next_round: next, off_reason: offReason, quorum, roun
       ${latest ? html`<${Facts} of=${facts} />` : empty("No statement has been signed yet.")}
     <//>
     <${Card} title="Validators">
-      ${validators ? html`<${Table} rows=${validators} columns=${COLUMNS} none=${"Add validators with `pingward validators add`."} />` : empty("Only the leader knows their progress.")}
+      ${validators ? html`<${Table} rows=${validators.toSorted(byName)} columns=${COLUMNS} none=${"Add validators with `pingward validators add`."} />` : empty("Only the leader knows their progress.")}
     <//>`;
 }
 
