@@ -39,7 +39,8 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     assert!(refusal(&for_validator).contains("was used already"));
     assert!(refusal(&for_validator[..80]).contains("incomplete"));
     let revoked = token(&["super"]);
-    site.run_ok(&["token", "revoke", &revoked]);
+    let unasked = String::from_utf8(run(&site.folder, &["token", "revoke", &revoked]).stderr).unwrap();
+    assert!(unasked.contains("--yes") && unasked.contains("Revoke the token"), "{unasked}");
     assert!(refusal(&revoked).contains("was revoked"));
     assert!(!folder.join("refused").exists(), "a refused token leaves no files");
 

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
 use cluster::kit::{
-    Process, Site, TIMEOUT, find_member, get, run_err, run_ok, start_followers, try_get, until, wait_for_rounds,
+    Process, Site, TIMEOUT, find_member, get, run, run_err, run_ok, start_followers, try_get, until, wait_for_rounds,
 };
 use serde_json::Value;
 
@@ -123,7 +123,8 @@ fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_o
 
     online(&format!("claim --owner-key {owner} --amount all --sign-only claims.json"));
     assert_eq!(offline("sign claims.json --key cold.key").matches("Claim all earned points").count(), 2);
-    online("submit claims.json");
+    let unasked = String::from_utf8(run(folder, &["submit", "claims.json", "--api", api]).stderr).unwrap();
+    assert!(unasked.contains("--yes") && unasked.contains("Submit 2 signed requests?"), "{unasked}");
     let paid = wallet();
     wait_for_rounds(api, 1);
     online("submit claims.json");
