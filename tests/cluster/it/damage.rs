@@ -45,7 +45,8 @@ fn a_super_names_its_damaged_file_and_the_remedy() {
         flip_every_page(&file);
     }
 
-    // After a start, the pages of the components are not in the cache.
+    // After a start without saved checksums, nothing reads the pages of the components into the cache.
+    std::fs::remove_file(site.folder.join("data/super.checksums")).unwrap();
     let mut running = site.start();
     flip_every_page(&site.folder.join("data/super.redb"));
     run_err(&site.folder, &["cluster", "backup", "damaged.backup"]);

@@ -84,12 +84,16 @@ fn checksums_that_are_damaged_or_outdated_are_computed_again() {
 #[test]
 fn a_damaged_page_is_found_in_the_background_and_by_every_later_start() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, store, _) = filled(folder.path());
+    let (path, store, player) = filled(folder.path());
     drop(store);
     // With its assertions, the engine reads all pages at the start, so the damage comes later, and there is no cache.
     let disk = Disk::large_file(&path);
     let store = disk.open(FileKind::State, 0, |database| Store::of_database(&disk, database, PLENTY)).unwrap();
-    change(&path, |bytes| bytes.iter_mut().skip(4_196).step_by(4_096).for_each(|byte| *byte ^= 1));
+    let key = player.state.members.keys().next().unwrap().0;
+    change(&path, |bytes| {
+        let places: Vec<_> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(&key)).collect();
+        places.into_iter().for_each(|at| bytes[at] ^= 1);
+    });
     assert!(store.verify_in_background().unwrap().is_some_and(|thread| thread.join().unwrap().is_err()));
     assert!(disk.damage().is_some() && !path.with_extension("checksums").exists());
     drop(store);
