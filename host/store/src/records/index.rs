@@ -107,12 +107,17 @@ impl Index {
             }
             // Skip digests that an earlier process run has written. Otherwise, a node that restarts often would always
             // write the same ones, and would never finish.
-            let mut unwritten = Vec::new();
-            for entry in entries(at, prefixes.iter().copied().map(u64::from_be_bytes)) {
-                if written.get(entry).map_err(disk_error)?.is_none() {
-                    unwritten.push(entry);
+            let mut unwritten = entries(at, prefixes.iter().copied().map(u64::from_be_bytes));
+            unwritten.sort_unstable();
+            // The lowest are written first, so a search spares most reads of a large table.
+            let (mut count, mut most) = (0_usize, unwritten.len());
+            while let Some(entry) = unwritten.get(count.midpoint(most)).filter(|_| count < most) {
+                match written.get(entry).map_err(disk_error)? {
+                    Some(_) => count = count.midpoint(most) + 1,
+                    None => most = count.midpoint(most),
                 }
             }
+            unwritten.drain(..count);
             if unwritten.is_empty() {
                 buffers.finished.push_back(at);
                 continue;
