@@ -33,14 +33,25 @@ const PERIODS = {
   series: (color) => ({ paths: uPlot.paths.bars({ size: [0.7, 64] }), width: 0, fill: color }),
 };
 
+/** Whether the cluster settled no rounds for a while after a row. A line across that time would invent values. */
+function isBeforePause(rows, at) {
+  const step = (from) => rows[from + 1]?.time_ms - rows[from]?.time_ms || 0;
+  return step(at) > 5 * (Math.max(step(at - 1), step(at + 1)) || Infinity);
+}
+
+const pixelOf = (plot, row) => plot.valToPos(row.time_ms, "x", true);
+const pauses = (plot, rows) =>
+  rows.flatMap((row, at) => (isBeforePause(rows, at) ? [[pixelOf(plot, row), pixelOf(plot, rows[at + 1])]] : []));
+
 function shadeSuspect(plot, rows, color) {
   const { ctx, bbox } = plot;
-  const x = (row) => plot.valToPos(row.time_ms, "x", true);
+  const x = (row) => pixelOf(plot, row);
   ctx.save();
   ctx.fillStyle = color;
   rows.forEach((row, at) => {
     if (!row.suspect_rounds) return;
-    const [from, to] = [rows[at - 1], rows[at + 1]].map((next) => Math.round((x(next ?? row) + x(row)) / 2));
+    const neighbours = [!isBeforePause(rows, at - 1) && rows[at - 1], !isBeforePause(rows, at) && rows[at + 1]];
+    const [from, to] = neighbours.map((next) => Math.round((x(next || row) + x(row)) / 2));
     ctx.fillRect(from, bbox.top, Math.max(to - from, 2), bbox.height);
   });
   ctx.restore();
@@ -91,6 +102,7 @@ function createPlot(element, kind, lines, height, rows) {
         width: 2,
         dash: DASHES[at].map((length) => length * devicePixelRatio),
         points: { show: false },
+        gaps: (plot) => pauses(plot, rows.current),
         value: legend((row) => number(line.value(row))),
         ...kind.series?.(color(line.color)),
       })),
