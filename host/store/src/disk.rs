@@ -199,7 +199,7 @@ impl Disk {
             (self.open_database(path, &status, cache_bytes), status)
         };
         let (database, status) = match attempt() {
-            // The damage may be in the list of free pages, which the engine's check builds anew.
+            // The damage may be in the list of free pages, which the engine's check builds again.
             (Err(StoreError::DamagedFile(_)), status) if status.quick.get().is_some() => attempt(),
             opened => opened,
         };
