@@ -3,9 +3,10 @@
 mod set;
 
 use api::request::{Reason, RemoveAbsentBody};
-use api::view::{self, NodeDetail, NodeView, Removed};
+use api::view::{self, NodeDetail, NodeView, Removed, ShareWithBans};
 use clap::{Args, Subcommand};
 use http::Method;
+use serde::Deserialize;
 use serde::de::IgnoredAny;
 use set::SetNode;
 
@@ -149,7 +150,10 @@ impl Nodes {
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
             (None, Some(node)) => {
                 let (api, node) = self.source.locate(Some(&node)).await?;
-                self.source.show_from(&api, &format!("/v1/nodes/{node}"), node_text).await
+                // Only members have days, and only at a super of this release.
+                let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await.ok();
+                let with_bans = days.and_then(|days| days.total);
+                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, with_bans)).await
             }
             (None, None) => {
                 let filters = [("standing", &self.standing), ("role", &self.role), ("name", &self.name)];
@@ -263,7 +267,12 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     columns.text("no nodes")
 }
 
-pub fn node_text(detail: &NodeDetail) -> String {
+#[derive(Deserialize)]
+struct Days {
+    total: Option<ShareWithBans>,
+}
+
+fn node_text(detail: &NodeDetail, with_bans: Option<ShareWithBans>) -> String {
     let node = &detail.node;
     let mut rows = vec![
         ("node", field(&node.node)),
@@ -312,6 +321,7 @@ pub fn node_text(detail: &NodeDetail) -> String {
     ] {
         rows.extend(uptime.map(|share| (period, format!("{share} of rounds without bans"))));
     }
+    rows.extend(with_bans.map(|share| ("uptime 90 d", format!("{} of all rounds, with bans", share.percent))));
     let figures =
         known_figures(std::slice::from_ref(node), |name| name.starts_with("failures") || name.starts_with("down"));
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
@@ -383,7 +393,7 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
         let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
         let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
-        let text = node_text(&NodeDetail { node, ..NodeDetail::default() });
+        let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         assert!(text.contains("the node has protocol 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
     }
 
@@ -412,8 +422,9 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
             reason,
             ..NodeDetail::default()
         };
+        let with_bans = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
         check(
-            &node_text(&detail),
+            &node_text(&detail, Some(decode(&with_bans).unwrap())),
             "
 node          8a
 name          follower-1
@@ -428,6 +439,7 @@ protocol      0.1
 stream open   no
 in the queue  no
 uptime 24 h   75 % of rounds without bans
+uptime 90 d   50 % of all rounds, with bans
 ",
         );
     }

@@ -48,6 +48,11 @@ const totalsOf = (columns, earnings) =>
   Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
 
 const UPTIME = "Rounds up, 30 days, without bans";
+const WITH_BANS = "90 days, with bans";
+/** The share with bans takes a request for each node, so longer lists leave it to the nodes' pages. */
+const MAX_SHARES = 50;
+
+const ShareWithBans = ({ node }) => percent(useResource(`v1/nodes/${node}/days`, { gapMs: 60_000 }).data?.total?.percent);
 
 function NodeTable({ earnings, states, onRemove }) {
   const state = (row) => states.get(row.node);
@@ -59,6 +64,9 @@ function NodeTable({ earnings, states, onRemove }) {
     Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
     Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
     [UPTIME]: (row) => percent(state(row)?.uptime_month_percent),
+    ...(earnings.nodes.length <= MAX_SHARES && {
+      [WITH_BANS]: (row) => (state(row) ? html`<${ShareWithBans} node=${row.node} />` : NONE),
+    }),
     ...amounts,
     "Balance today": (row) => number(row.earned),
     "Payout address": (row) =>
@@ -76,7 +84,7 @@ function NodeTable({ earnings, states, onRemove }) {
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
     essential=${["Node", "Standing", "Points", "List"]}
-    numbers=${[UPTIME, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
+    numbers=${[UPTIME, WITH_BANS, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
 }
 
 function PeriodTable({ earnings }) {
