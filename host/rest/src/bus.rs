@@ -12,7 +12,6 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use api::events::EventKind;
-use api::view;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -95,10 +94,8 @@ impl Events {
 
     /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
     pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
-        self.store(kind, time_ms, view::to_json(&data).to_string());
-    }
-
-    fn store(&self, kind: EventKind, time_ms: u64, data: String) {
+        // Views are plain structs with string keys, so serialising them cannot fail.
+        let data = serde_json::to_string(&data).unwrap_or_default();
         let mut inner = self.lock();
         inner.number += 1;
         let id = EventId { run: self.run, number: inner.number };
