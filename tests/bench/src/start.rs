@@ -25,8 +25,8 @@ const GENESIS: Genesis = Genesis([1; 16]);
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// The usual size of history, in MiB. Ten times the default is the default limit.
-    #[arg(long, default_value_t = 100)]
+    /// The usual size of history, in MiB. Writing ten times the default takes about ten minutes.
+    #[arg(long, default_value_t = 50)]
     history_mib: u64,
     /// The usual size of the records, in MiB.
     #[arg(long, default_value_t = 100)]
