@@ -90,11 +90,6 @@ impl Outcome {
 }
 
 impl State {
-    /// The members that a key owns, in ascending order of their keys.
-    pub fn owned_by(&self, owner: NodeId) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.members.iter().filter(move |(_, member)| member.owner_key() == Some(owner))
-    }
-
     /// The key that replaces a member's key at the next settlement.
     pub fn next_key(&self, node: &NodeId) -> Option<NodeId> {
         self.meta.key_replacements.iter().flatten().find(|(old, _)| old == node).map(|(_, new)| *new)
