@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kernel::time::clock::StateTime;
-use kernel::{ClusterEvent, Command, LogIndex, Outcome, Rejection, Reply, RoundId, RowWrite, State};
+use kernel::{ClusterEvent, Command, LogIndex, Outcome, Rejection, Reply, RoundId, RowWrite, SharedRows, State};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
@@ -335,13 +335,13 @@ impl Shared {
     }
 
     /// Applies one command. The reports in a settlement show whether a majority has another state than this replica.
-    fn apply_command(&self, state: &mut State, index: LogIndex, command: &Command) -> Outcome {
-        let Command::Settle(settle) = command else { return state.apply_without_meta_row(index, command) };
+    fn apply_command(&self, state: &mut State, index: LogIndex, command: &Command, shared: &mut SharedRows) -> Outcome {
+        let Command::Settle(settle) = command else { return state.apply_together(index, command, shared) };
         let outvoted_after = self.state_check.lock().outvoted_after(state, &settle.partials);
         if let Some(round) = outvoted_after {
             self.log.exclude_replica(Exclusion::WrongState { round: round.0 });
         }
-        let outcome = state.apply_without_meta_row(index, command);
+        let outcome = state.apply_together(index, command, shared);
         self.state_check.lock().note_settlement(state);
         outcome
     }
@@ -354,7 +354,7 @@ impl Shared {
         let mut commands: Vec<(LogIndex, Arc<Command>)> = Vec::new();
         let mut waiting: VecDeque<PendingReply> = VecDeque::with_capacity(batch.len());
         let mut writes: Vec<RowWrite> = Vec::new();
-        let mut events = Vec::new();
+        let (mut events, mut shared) = (Vec::new(), SharedRows::default());
         for (entry, responder) in batch {
             let at = place(&entry.log_id);
             last_applied.applied = Some(at);
@@ -365,7 +365,7 @@ impl Shared {
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
-                    let outcome = self.apply_command(update.state(), LogIndex(at.index), &command);
+                    let outcome = self.apply_command(update.state(), LogIndex(at.index), &command, &mut shared);
                     writes.extend(outcome.writes);
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
@@ -378,7 +378,7 @@ impl Shared {
         }
         let count = commands.len();
         if count > 0 {
-            writes.push(update.state().meta_row());
+            update.state().write_shared(shared, &mut writes);
         }
         // The state is still locked, so a reader that sees these entries also finds them in history.
         let applied = update.finish(|state| {

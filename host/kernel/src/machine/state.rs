@@ -3,7 +3,6 @@
 //! `apply` is total: it never fails, waits, logs or reads a clock. A rejection is a reply. `apply` reads only the state
 //! and the command. Settings are in the state, and time is a field that the leader sets.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -40,6 +39,7 @@ use crate::{
 
 mod effects;
 
+pub use effects::SharedRows;
 pub(crate) use effects::{Effects, Mode};
 
 /// The single row of cluster-wide values.
@@ -265,35 +265,35 @@ impl State {
         self.apply_in(Mode::Stored, index, command)
     }
 
-    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack [`State::meta_row`],
-    /// which the caller adds once, after the last command. For a small command, that row costs more than all others.
-    pub fn apply_without_meta_row(&mut self, index: LogIndex, command: &Command) -> Outcome {
-        self.execute(Mode::Stored, index, command)
-    }
-
-    /// The row that every command changes.
-    pub fn meta_row(&self) -> RowWrite {
-        RowWrite::Meta(Box::new(self.meta.clone()))
+    /// Like [`State::apply`], for a command that is stored together with others. Its writes lack the `shared` rows,
+    /// which the caller adds once, after the last command, with [`State::write_shared`].
+    pub fn apply_together(&mut self, index: LogIndex, command: &Command, shared: &mut SharedRows) -> Outcome {
+        self.execute(Effects::new(index, Mode::Stored), command, shared)
     }
 
     pub(crate) fn apply_in(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
-        let mut outcome = self.execute(mode, index, command);
-        outcome.writes.push(self.meta_row());
+        let mut shared = SharedRows::default();
+        let mut outcome = self.execute(Effects::new(index, mode), command, &mut shared);
+        self.write_shared(shared, &mut outcome.writes);
         outcome
     }
 
-    fn execute(&mut self, mode: Mode, index: LogIndex, command: &Command) -> Outcome {
-        let mut fx = Effects::new(index, mode);
+    fn execute(&mut self, mut fx: Effects, command: &Command, shared: &mut SharedRows) -> Outcome {
         // A simulation gets its commands from a state that has checked them, and changes their amounts.
-        let authentic = if mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut fx) };
-        self.execute_authentic(authentic.map(|()| command), fx)
+        let authentic = if fx.mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut fx) };
+        self.execute_authentic(fx, authentic.map(|()| command), shared)
     }
 
     /// The part of `apply` after the proof of a signed request is checked.
-    pub(crate) fn execute_authentic(&mut self, command: Result<&Command, Rejection>, mut fx: Effects) -> Outcome {
+    pub(crate) fn execute_authentic(
+        &mut self,
+        mut fx: Effects,
+        command: Result<&Command, Rejection>,
+        shared: &mut SharedRows,
+    ) -> Outcome {
         let reply = command.and_then(|command| self.dispatch(command, &mut fx));
         self.meta.applied = fx.index;
-        self.store_blocks(&mut fx);
+        self.store_blocks(&mut fx, shared);
         Outcome { reply, writes: fx.writes, events: fx.events }
     }
 

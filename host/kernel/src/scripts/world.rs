@@ -18,7 +18,7 @@ use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
     Answer, BanColumns, ClusterEvent, Command, CreateCluster, Digest, Effects, FeatureLevel, Join, LogIndex, Mode,
     NodeId, OperateOnce, Operation, Outcome, Points, Ready, RewardColumns, RowWrite, Seat, Settings, Settle,
-    SlotDecision, Standing, State, Super, Term,
+    SharedRows, SlotDecision, Standing, State, Super, Term,
 };
 
 /// Time at the start, ms since 1970.
@@ -110,8 +110,9 @@ impl World {
             if checks_proofs {
                 return state.apply(index, &command);
             }
-            let mut outcome = state.execute_authentic(Ok(&command), Effects::new(index, Mode::Stored));
-            outcome.writes.push(state.meta_row());
+            let mut shared = SharedRows::default();
+            let mut outcome = state.execute_authentic(Effects::new(index, Mode::Stored), Ok(&command), &mut shared);
+            state.write_shared(shared, &mut outcome.writes);
             outcome
         };
         let outcome = apply(&mut self.state);

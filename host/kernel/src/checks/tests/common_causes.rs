@@ -21,7 +21,7 @@ fn cluster(members: &str, level: FeatureLevel) -> World {
 
 pub(super) fn change_meta(world: &mut World, change: impl FnOnce(&mut crate::Meta)) {
     change(&mut world.state.meta);
-    let row = world.state.meta_row();
+    let row = RowWrite::Meta(Box::new(world.state.meta.clone()));
     world.restore([row]);
 }
 

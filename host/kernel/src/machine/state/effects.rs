@@ -22,6 +22,13 @@ pub(crate) enum Mode {
     Simulated,
 }
 
+/// The rows that many commands change: the meta row, and blocks of members. For a small command, copying them costs more
+/// than all its other work, so commands that are stored together write them only once.
+#[derive(Debug, Default)]
+pub struct SharedRows {
+    member_blocks: BTreeSet<u32>,
+}
+
 /// Collects the effects of one command, apart from the change of the state.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
@@ -96,28 +103,34 @@ impl Effects {
 }
 
 impl State {
-    /// Adds the blocks of members and of policy memory that a command has marked, once the command is applied.
-    pub(super) fn store_blocks(&self, fx: &mut Effects) {
-        let changed = || (0..).zip(&fx.changed_blocks).filter(|(_, is_changed)| **is_changed).map(|(block, _)| block);
+    /// Adds the meta row, and the blocks of members that commands have marked.
+    pub fn write_shared(&self, shared: SharedRows, writes: &mut Vec<RowWrite>) {
+        let changed = shared.member_blocks;
         // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
         // much faster than a lookup of each.
-        if changed().count() * BLOCK_MEMBERS as usize >= self.members.len() {
-            let mut blocks = alloc::vec![Vec::new(); fx.changed_blocks.len()];
+        if let Some(last) = changed.last().filter(|_| changed.len() * BLOCK_MEMBERS as usize >= self.members.len()) {
+            let mut blocks = alloc::vec![Vec::new(); *last as usize + 1];
             for member in self.members.values() {
                 let number = member.profile.summary().number;
                 if let Some(rows) = blocks.get_mut((number.0 / BLOCK_MEMBERS) as usize) {
                     rows.push((number, &member.hot));
                 }
             }
-            for block in changed() {
+            for block in changed {
                 let Some(rows) = blocks.get_mut(block as usize) else { continue };
                 rows.sort_unstable_by_key(|(number, _)| *number);
-                fx.writes
-                    .push(RowWrite::Hot(block, rows.iter().map(|(number, hot)| (*number, (*hot).clone())).collect()));
+                writes.push(RowWrite::Hot(block, rows.iter().map(|(number, hot)| (*number, (*hot).clone())).collect()));
             }
         } else {
-            fx.writes.extend(changed().map(|block| RowWrite::Hot(block, self.block(block))));
+            writes.extend(changed.into_iter().map(|block| RowWrite::Hot(block, self.block(block))));
         }
+        writes.push(RowWrite::Meta(Box::new(self.meta.clone())));
+    }
+
+    /// Once a command is applied, adds the blocks of policy memory that it has marked, and notes those of members.
+    pub(super) fn store_blocks(&self, fx: &mut Effects, shared: &mut SharedRows) {
+        let marks = (0..).zip(&fx.changed_blocks);
+        shared.member_blocks.extend(marks.filter(|(_, is_changed)| **is_changed).map(|(block, _)| block));
         for (slot, saved, block) in core::mem::take(&mut fx.cleared_blocks) {
             let state = self.slot(slot);
             let memory = if saved { &state.saved_memory } else { &state.memory };
@@ -131,5 +144,28 @@ impl State {
         let range = MemberNumber(first)..MemberNumber(first.saturating_add(BLOCK_MEMBERS));
         let nodes = self.numbers.range(range);
         nodes.filter_map(|(number, node)| self.members.get(node).map(|m| (*number, m.hot.clone()))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripts::world::World;
+    use crate::{Command, Settings};
+
+    #[test]
+    fn commands_that_are_stored_together_write_each_block_once() {
+        let mut world = World::create(Settings { joins_group_round: 1_000, ..Settings::default() }, &[]);
+        let (mut shared, mut writes) = (SharedRows::default(), Vec::new());
+        for number in 0..=BLOCK_MEMBERS {
+            let (index, join) = (LogIndex(100 + u64::from(number)), world.join(&format!("n{number}")));
+            let outcome = world.state.apply_together(index, &Command::Join(join), &mut shared);
+            outcome.reply.unwrap();
+            writes.extend(outcome.writes);
+        }
+        world.state.write_shared(shared, &mut writes);
+        assert_eq!(writes.iter().filter(|write| matches!(write, RowWrite::Hot(..) | RowWrite::Meta(_))).count(), 3);
+        world.stored_rows.store(&writes);
+        assert!(world.stored_rows.load() == world.state);
     }
 }
