@@ -1,41 +1,35 @@
-//! Verifies that the authors of a command's records have signed them, before they pay a fee.
+//! Verifies that the authors of records have signed them: before they pay a fee, and before a validator signs them.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use alloc::collections::{BTreeMap, BTreeSet};
 
-use super::order::{Order, SubmittedRecord};
-use super::record::Forward;
-use crate::base::envelope::{FORWARD_TYPE, verify};
-use crate::{ClusterId, Digest, NodeId};
+use super::order::SubmittedRecord;
+use super::record::{Forward, ForwardPayload};
+use crate::{ClusterId, Digest};
 
 pub(super) struct Authors<'a> {
-    /// The super that proposed the command.
-    pub(super) via: Option<NodeId>,
     forwards: &'a [Forward],
-    /// The digests that each forward covers, once it is verified; none if its signature is invalid.
-    covered: BTreeMap<u16, Vec<Digest>>,
+    /// If set, only forwards for this cluster prove anything. `apply` relies on the cluster in each record's header.
+    cluster: Option<&'a ClusterId>,
+    /// The digests that each forward covers; none if it is invalid. A forward is verified at its first use, because
+    /// records with a signature do not need it.
+    covered: BTreeMap<u16, BTreeSet<Digest>>,
 }
 
 impl<'a> Authors<'a> {
-    pub(super) fn new(order: &'a Order) -> Self {
-        Self { via: order.via, forwards: &order.forwards, covered: BTreeMap::new() }
+    pub(super) const fn new(forwards: &'a [Forward], cluster: Option<&'a ClusterId>) -> Self {
+        Self { forwards, cluster, covered: BTreeMap::new() }
     }
 
-    /// Whether the author has signed the record, for this cluster and with this expiry.
-    pub(super) fn has_signed(&mut self, submitted: &SubmittedRecord, cluster: &ClusterId) -> bool {
-        let SubmittedRecord { record, forward: index, expires_ms } = submitted;
-        if !record.has_header(cluster, *expires_ms) {
-            return false;
-        }
-        if record.signature.is_some() {
+    /// Whether the author has signed the record, or a forward that names it.
+    pub(super) fn has_signed(&mut self, submitted: &SubmittedRecord) -> bool {
+        let SubmittedRecord { record, forward: index, .. } = submitted;
+        let Some(forward) = self.forwards.get(usize::from(*index)).filter(|forward| forward.covers(record)) else {
             return record.is_signed();
-        }
-        let forward = self.forwards.get(usize::from(*index)).filter(|forward| forward.ingress == record.author);
-        let Some(forward) = forward else { return false };
-        let covered = self.covered.entry(*index).or_insert_with(|| {
-            let is_valid = verify(&forward.ingress, FORWARD_TYPE, &forward.payload, &forward.signature);
-            forward.decode_payload().ok().filter(|_| is_valid).map(|payload| payload.digests).unwrap_or_default()
-        });
-        covered.contains(&record.digest())
+        };
+        let is_valid = |payload: &ForwardPayload| {
+            self.cluster.is_none_or(|cluster| *cluster == payload.cluster) && forward.is_signed()
+        };
+        let digests = || forward.decode_payload().into_iter().filter(is_valid).flat_map(|payload| payload.digests);
+        self.covered.entry(*index).or_insert_with(|| digests().collect()).contains(&record.digest())
     }
 }

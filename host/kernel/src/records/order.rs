@@ -13,7 +13,6 @@ use super::authors::Authors;
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
 use super::validators::Validators;
-use crate::base::envelope::{FORWARD_TYPE, verify};
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::points::ledger::Account;
 use crate::policies::decide::{Slot, Tariff};
@@ -152,32 +151,15 @@ impl BatchContents {
     ///
     /// `None` if these are not the records of `batch`.
     pub fn unproven(&self, cluster: &ClusterId, batch: &Batch) -> Option<Vec<&Record>> {
-        let digests = || batch.records.iter().map(|entry| entry.digest);
-        if !self.is_of(digests()) {
+        if !self.is_of(batch.records.iter().map(|entry| entry.digest)) {
             return None;
         }
-        let forwarded_digests = |forward: &Forward| {
-            let payload = forward.decode_payload().ok().filter(|payload| payload.cluster == *cluster)?;
-            let valid = verify(&forward.ingress, FORWARD_TYPE, &forward.payload, &forward.signature);
-            valid.then(|| BTreeSet::from_iter(payload.digests))
-        };
-        // Only records without a signature need their forward, so it is verified at its first use.
-        let mut forwarded = BTreeMap::new();
-        let mut is_proven = |submitted: &SubmittedRecord, digest: &Digest| {
-            let record = &submitted.record;
-            if record.signature.is_some() {
-                return record.is_signed();
-            }
-            let forward = self.forwards.get(usize::from(submitted.forward));
-            forward.filter(|forward| forward.ingress == record.author).is_some_and(|forward| {
-                let digests = forwarded.entry(submitted.forward).or_insert_with(|| forwarded_digests(forward));
-                digests.as_ref().is_some_and(|digests| digests.contains(digest))
-            })
-        };
-        let records = self.records.iter().zip(digests());
-        let unproven =
-            records.filter(|(submitted, digest)| !submitted.record.is_well_formed() || !is_proven(submitted, digest));
-        Some(unproven.map(|(submitted, _)| &submitted.record).collect())
+        let mut authors = Authors::new(&self.forwards, Some(cluster));
+        let unproven = self
+            .records
+            .iter()
+            .filter(|submitted| !submitted.record.is_well_formed() || !authors.has_signed(submitted));
+        Some(unproven.map(|submitted| &submitted.record).collect())
     }
 }
 
@@ -277,7 +259,7 @@ impl State {
         let mut expires_ms = 0;
         // The new index of each forward that is needed, by its index in the command.
         let mut forward_indexes: Vec<Option<u16>> = alloc::vec![None; order.forwards.len()];
-        let mut authors = Authors::new(order);
+        let mut authors = Authors::new(&order.forwards, None);
         for submitted in &order.records {
             let digest = submitted.record.digest();
             let repeated = sequences.get(&digest).map(|sequence| (*sequence, number));
@@ -285,7 +267,7 @@ impl State {
                 results.push(OrderResult::At { sequence, batch });
                 continue;
             }
-            match self.admit(submitted, &mut authors, now_ms, fx) {
+            match self.admit(submitted, &mut authors, order.via, now_ms, fx) {
                 Ok(cost) => {
                     let sequence = first_sequence + entries.len() as u64;
                     sequences.insert(digest, sequence);
@@ -340,11 +322,12 @@ impl State {
         Some((self.batches.get(batch)?.first_sequence + u64::from(*at), *batch))
     }
 
-    /// Accepts a new record and charges its fee.
+    /// Accepts a new record and charges its fee. `via` is the super that proposed it.
     fn admit(
         &mut self,
         submitted: &SubmittedRecord,
         authors: &mut Authors<'_>,
+        via: Option<NodeId>,
         now_ms: u64,
         fx: &mut Effects,
     ) -> Result<Points, Rejection> {
@@ -354,9 +337,9 @@ impl State {
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
             && self.has_level(FeatureLevel::FIVE)
-            && !authors.has_signed(submitted, &self.meta.cluster)
+            && !(submitted.record.has_header(&self.meta.cluster, submitted.expires_ms) && authors.has_signed(submitted))
         {
-            return Err(self.note_forgery("record", authors.via, fx));
+            return Err(self.note_forgery("record", via, fx));
         }
         self.pay_fee(submitted.record.author, cost, now_ms, fx)?;
         Ok(cost)

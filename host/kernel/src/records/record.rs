@@ -208,7 +208,7 @@ impl Forward {
         if records.iter().zip(&forwarded.digests).any(|(record, digest)| record.digest() != *digest) {
             return Err(ForwardError::Records);
         }
-        if !verify(&self.ingress, FORWARD_TYPE, &self.payload, &self.signature) {
+        if !self.is_signed() {
             return Err(ForwardError::Signature);
         }
         for record in records {
@@ -222,8 +222,13 @@ impl Forward {
         Ok(forwarded)
     }
 
+    /// Whether the signature is that of the forwarding node.
+    pub(super) fn is_signed(&self) -> bool {
+        verify(&self.ingress, FORWARD_TYPE, &self.payload, &self.signature)
+    }
+
     /// Whether the record needs no signature of its own, because its author signed this forward.
-    fn covers(&self, record: &Record) -> bool {
+    pub(super) fn covers(&self, record: &Record) -> bool {
         record.signature.is_none() && record.author == self.ingress
     }
 }
