@@ -188,13 +188,15 @@ impl ApiClient {
         start: Option<&str>,
         mut take: impl FnMut(&mut T) -> Option<String>,
     ) -> Result<T, Failure> {
-        let start = start.map(|position| format!("&after={position}")).unwrap_or_default();
-        let mut page: T = self.read(&format!("{route}{start}")).await?;
+        let mut position = start.map(|position| format!("&after={position}")).unwrap_or_default();
         for _ in 0..MAX_PAGES {
-            let Some(next) = take(&mut page) else { break };
-            page = self.read(&format!("{route}&after={next}")).await?;
+            let mut page: T = self.read(&format!("{route}{position}")).await?;
+            let Some(next) = take(&mut page) else { return Ok(page) };
+            position = format!("&after={next}");
         }
-        Ok(page)
+        let message = format!("the list does not end after {MAX_PAGES} pages");
+        let failure = Failure::new(message, "check that a proxy passes on the query, or ask another super");
+        Err(failure.at(self.location(&Method::GET, route)))
     }
 
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.

@@ -348,6 +348,15 @@ async fn an_answer_of_another_form_names_the_problem_and_the_route() {
 }
 
 #[tokio::test]
+async fn a_list_without_an_end_is_an_error() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+    let list = api.read_pages("/v1/nodes?limit=1", None, |_: &mut Value| Some("1".into()));
+    let (_, answer) = tokio::join!(serve(listener, &["{}"; MAX_PAGES]), list);
+    assert_eq!(answer.unwrap_err().message, "the list does not end after 1000 pages");
+}
+
+#[tokio::test]
 async fn a_node_that_ignores_keys_gets_no_repetition() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
