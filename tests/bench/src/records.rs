@@ -4,13 +4,14 @@
 //! Each client submits a record of 256 bytes to a follower. Before the next one, it waits until that follower has
 //! verified and stored the sealed record. In the rows `own`, the follower is the author of the records, and one
 //! signature covers all records that it forwards together. In the rows `signed`, each record has the signature of
-//! another author, which every super and validator verifies. The clients run in the nodes' process, and do not
+//! another author, which one super and every validator verify. The clients run in the nodes' process, and do not
 //! use the REST API.
 //!
 //! The baseline for signed records counts only the verifications that a seal needs. A quorum of validators must verify,
 //! because nobody has to trust a super, or a third of the validators. One super must verify before it orders a record,
-//! because validators would never seal the batch of a forged one. Every super also verifies before it charges the fee,
-//! and the other validators do so that no batch waits for a failed one. That work counts against the result.
+//! because validators would never seal the batch of a forged one. The other validators verify too, so that no batch waits
+//! for a failed one, and the clients sign on the same cores. That work counts against the result. The records have no
+//! fee; with one, every super would verify them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -122,8 +123,7 @@ async fn measure(options: &Options) -> Result<bool> {
                     met &= print_minimum("sealed records, against etcd's puts", rate / puts.per_second, 1.0);
                 }
                 (true, MANY_CLIENTS, _) => {
-                    let (necessary, made) =
-                        (1 + least_quorum(options.validators), 1 + options.supers + options.validators);
+                    let (necessary, made) = (1 + least_quorum(options.validators), 1 + options.validators);
                     println!("  a seal needs {necessary} verifications of a record, and the nodes make {made}");
                     let limit = measure_limit(necessary, time / 2)?;
                     met &= print_minimum("signed records, against verifications alone", rate / limit, 0.5);
