@@ -3,8 +3,9 @@
 //!
 //! This crate has the demo, and the commands for operators and for authors of policies. The commands that the owner of
 //! a follower also needs, and the client for the REST API, are in the crate `pingward-commands`.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
+mod allocator;
 mod commands;
 pub mod demo;
 mod progress_bar;
@@ -14,10 +15,6 @@ mod testing;
 mod trace;
 
 pub use ::commands::{client, failure, text};
-use mimalloc::MiMalloc;
 
+pub use crate::allocator::return_free_pages_at_once;
 pub use crate::commands::main;
-
-/// Lets `pingward profile heap` sample allocations.
-#[global_allocator]
-static ALLOCATOR: profile::Allocator<MiMalloc> = profile::Allocator(MiMalloc);

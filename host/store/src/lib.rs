@@ -89,7 +89,7 @@ pub use usage::TableUsage;
 
 /// Size of the page cache, in bytes. It speeds up commits and reads of history. Reads of the state do not need it,
 /// because the kernel has the state in memory. It also keeps every page that is written, so a larger one would fill with
-/// history for days, like a leak. This one is full by the second purge of the log, also in a small cluster.
+/// history for days, like a leak.
 const CACHE_BYTES: usize = 4 << 20;
 
 /// An open store. Reads run in parallel with a commit; commits run one at a time.

@@ -115,6 +115,8 @@ fn main() -> anyhow::Result<ExitCode> {
     if compiles || std::env::var_os(process::AS_NODE).is_some() {
         return Ok(pingward::main());
     }
+    // What is measured in this process uses the allocator as a node does.
+    pingward::return_free_pages_at_once();
     if let Ok(arguments) = std::env::var(followers::AS_FOLLOWERS) {
         return followers::run_followers(&arguments).map(|()| ExitCode::SUCCESS);
     }

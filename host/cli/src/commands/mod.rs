@@ -124,6 +124,7 @@ enum Command {
 
 /// Runs the command line and returns the exit code.
 pub fn main() -> ExitCode {
+    crate::allocator::return_free_pages_at_once();
     commands::main(&PROGRAM, |cli: Cli| cli.command.run())
 }
 
