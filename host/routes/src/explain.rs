@@ -79,6 +79,15 @@ pub enum ExplainError {
     Store(#[from] StoreError),
 }
 
+/// Who asks, and what it may see.
+#[derive(Clone, Copy, Debug)]
+pub struct Reader {
+    pub caller: Caller,
+    pub shows_addresses: bool,
+    /// Whether other members may be named. A key in a private network reads only about its own nodes.
+    pub shows_others: bool,
+}
+
 /// What the sentences and the advice need besides the JSON.
 struct Background {
     /// The exceptions that the explanation names.
@@ -118,7 +127,7 @@ pub fn explain(
     round: Option<RoundId>,
     outlook: &Outlook,
     (warnings, refused): (&EarlyWarnings, &RefusedMembers),
-    (shows_addresses, caller): (bool, Caller),
+    Reader { caller, shows_addresses, shows_others }: Reader,
 ) -> Result<Explanation, ExplainError> {
     let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
     let member = member.ok_or(ExplainError::NoMember)?;
@@ -195,7 +204,7 @@ pub fn explain(
                 warned: hits.warned,
                 suspended: hits.suspended,
                 banned: hits.banned,
-                moves: moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
+                moves: moves.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
             }),
             now: Situation {
                 warning: warnings.of(state, &node).map(|warning| warning.text),

@@ -14,7 +14,7 @@ use supernode::early_warnings::outlook_of;
 use utoipa::IntoParams;
 
 use crate::App;
-use crate::explain::ExplainError;
+use crate::explain::{ExplainError, Reader};
 use crate::nodes::explain_status;
 use crate::path::PathParam;
 use crate::response::ReadResponse;
@@ -54,19 +54,16 @@ pub async fn explain(
     let (group, store, policies) = (part.group.clone(), Arc::clone(&part.store), part.policies.clone());
     let warnings = Arc::clone(&part.warnings.borrow());
     let refused = part.alerts.refused_members().clone();
-    let (round, shows_addresses) = (query.round.map(RoundId), app.shows_addresses(caller));
+    let round = query.round.map(RoundId);
+    let reader = Reader {
+        caller,
+        shows_addresses: app.shows_addresses(caller),
+        shows_others: caller.only_about(&app).is_none(),
+    };
     let work = move || {
         let (applied, node) = group.read(|state| (state.meta.applied, state.latest_key(&node)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        match crate::explain::explain(
-            &group,
-            &store,
-            node,
-            round,
-            &outlook,
-            (&warnings, &refused),
-            (shows_addresses, caller),
-        ) {
+        match crate::explain::explain(&group, &store, node, round, &outlook, (&warnings, &refused), reader) {
             Ok(body) => Ok(ReadResponse { freshness, applied, body }),
             Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
                 Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))

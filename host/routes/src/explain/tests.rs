@@ -136,7 +136,7 @@ impl Run {
             Some(state.meta.settled),
             &outlook,
             (warnings, &refused),
-            (true, rest::access::Caller::default()),
+            super::Reader { caller: rest::access::Caller::default(), shows_addresses: true, shows_others: true },
         )
         .unwrap()
     }

@@ -107,6 +107,17 @@ async fn a_key_reads_about_itself_and_about_nobody_else() {
 }
 
 #[tokio::test]
+async fn an_explanation_for_a_key_counts_the_other_members_without_naming_them() {
+    let mut rig = rig().await;
+    let path = format!("/v1/nodes/{}/explain?round={}", id(1), rig.settle(&[2]).await);
+    let get = private(&rig);
+    assert!(get(TOKEN, &path).await.text.contains("follower-2"));
+    let answer = get(&token(&rig, 1), &path).await;
+    assert!(!answer.text.contains("follower-2") && !answer.text.contains(&id(2)), "{}", answer.text);
+    assert_eq!(answer.ok()["others"]["warned"], 1);
+}
+
+#[tokio::test]
 async fn a_token_ends_with_its_time_its_cluster_and_its_key() {
     let mut rig = rig().await;
     let (get, cluster, now_ms) = (private(&rig), rig.cluster(), rig.group.now_ms());
