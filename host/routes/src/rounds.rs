@@ -135,6 +135,6 @@ pub async fn accept_round(
     let key = by.key;
     let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, Operation::AcceptRound).await?;
     let trusted = move |state: &Cluster| settled_at_request(state, key).unwrap_or(state.meta.trusted);
-    let round = app.read(app.await_linearizable().await?, trusted).await?.body;
+    let round = app.read_changed(trusted).await?;
     Ok(ChangeResponse(status, Accepted { round: round.0, up: changed.changed }))
 }

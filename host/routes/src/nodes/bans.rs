@@ -71,14 +71,14 @@ pub async fn ban(
         return Ok(ChangeResponse(StatusCode::OK, app.read(Freshness::LOCAL, preview).await?.body?));
     }
     apply_change(&app, by, body.reason.clone(), Operation::Ban { node, rounds }).await?;
-    let until = app.read(app.await_linearizable().await?, move |state| {
+    let until = app.read_changed(move |state| {
         // After a repeated request, the member may have another standing already.
         let until = settled_at_request(state, key).map(|settled| settled.plus(rounds));
         let current = || state.members.get(&node).map_or(state.meta.settled, |member| member.hot.until);
         let until = until.unwrap_or_else(current);
         (until.0, state.round_end_ms(until))
     });
-    let (until_round, until_ms) = until.await?.body;
+    let (until_round, until_ms) = until.await?;
     Ok(ChangeResponse(
         StatusCode::CREATED,
         Banned { node: node.to_string(), until_round, until_ms, reason: body.reason },

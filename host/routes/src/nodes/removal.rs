@@ -43,13 +43,12 @@ pub async fn remove_absent(
     JsonBody(body): JsonBody<RemoveAbsentBody>,
 ) -> Result<ChangeResponse<Removed>, Problem> {
     let days = body.absent_days;
-    let removed = if body.dry_run {
-        0
+    let count = move |state: &Cluster| state.absent_members(days).count() as u64;
+    let (removed, remaining) = if body.dry_run {
+        (0, app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body)
     } else {
         let operation = Operation::RemoveAbsentMembers { days };
-        apply_change(&app, by, body.reason, operation).await?.1.changed
+        (apply_change(&app, by, body.reason, operation).await?.1.changed, app.read_changed(count).await?)
     };
-    let count = move |state: &Cluster| state.absent_members(days).count() as u64;
-    let remaining = app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body;
     Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining }))
 }
