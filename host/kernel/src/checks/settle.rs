@@ -81,15 +81,16 @@ impl State {
     pub(crate) fn forget_checks(&mut self, fx: &mut Effects) {
         let settled = self.meta.settled;
         self.meta.pool_renewal = None;
-        let has_result =
-            |data: &ServiceData| data.has_passed.is_some() || data.listing.is_some() || data.relapses.is_some();
+        let has_result = |data: &ServiceData| {
+            data.has_passed.is_some() || data.listing.is_some() || data.relapses.is_some() || data.failure.is_some()
+        };
         for (node, member) in self.members.iter_mut() {
             if member.profile.service.as_deref().is_some_and(has_result)
                 || member.profile.without_service_since.is_some()
             {
                 member.profile.set_listing(settled, None, None);
                 member.profile.without_service_since = None;
-                member.profile.change_service(settled, |_, data| data.has_passed = None);
+                member.profile.change_service(settled, |_, data| (data.has_passed, data.failure) = (None, None));
                 fx.store_profile(*node, member);
             }
         }

@@ -117,6 +117,17 @@ fn the_third_equal_failure_shows_a_common_cause_although_the_first_two_are_banne
 }
 
 #[test]
+fn a_failure_is_forgotten_when_checks_are_turned_off() {
+    let mut world = cluster("ABCDEFGH", FeatureLevel::SIX);
+    struck_by(&mut world, NOT_FOUND, "xxx-----");
+    let has_failure =
+        |world: &World| world.state.members[&node("A")].profile.service.as_ref().unwrap().failure.is_some();
+    assert!(has_failure(&world));
+    world.state.forget_checks(&mut crate::Effects::default());
+    assert!(!has_failure(&world));
+}
+
+#[test]
 fn an_excuse_ends_when_an_operator_accepts_or_after_a_week() {
     let mut world = cluster("ABCDEFGH", FeatureLevel::SIX);
     assert_eq!(struck_by(&mut world, NOT_FOUND, "xxx-----"), "");
