@@ -157,18 +157,11 @@ impl PayoutRowView {
             owner: row.owner.map(|owner| owner.to_string()),
             address: row.address.as_str().into(),
             points: row.points.0,
-            amount: amount(payout, [row]),
+            amount: payout.amount_text([row]),
             returned: payout.is_returned(position),
             address_change: None,
         }
     }
-}
-
-/// What some rows of a payout are worth together; `None` without a price.
-fn amount<'a>(payout: &Payout, rows: impl IntoIterator<Item = &'a PayoutRow>) -> Option<String> {
-    let decimals = payout.price.as_ref()?.decimals;
-    let units = rows.into_iter().try_fold(0_u128, |sum, row| sum.checked_add(payout.amount_of(row)?))?;
-    Some(decimals.format(units))
 }
 
 /// The sums of some rows of a payout.
@@ -187,7 +180,7 @@ impl PayoutSum {
     pub fn of(payout: &Payout, rows: &[(usize, PayoutRow)]) -> Self {
         let paid = || rows.iter().filter(|(position, _)| !payout.is_returned(*position)).map(|(_, row)| row);
         let points = paid().map(|row| row.points.0).fold(0, i64::saturating_add);
-        Self { members: paid().count() as u64, points, amount: amount(payout, paid()) }
+        Self { members: paid().count() as u64, points, amount: payout.amount_text(paid()) }
     }
 }
 

@@ -3,11 +3,12 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::format::decimal;
 use crate::points::address::PayoutAddress;
 use crate::points::payout::PayoutRow;
 
@@ -92,11 +93,7 @@ impl Decimals {
 
     /// Converts units to decimal tokens, without zeros at the end.
     pub fn format(self, units: u128) -> String {
-        let (whole, fraction, width) = (units / self.token(), units % self.token(), usize::from(self.0));
-        if fraction == 0 {
-            return whole.to_string();
-        }
-        format!("{whole}.{fraction:0width$}").trim_end_matches('0').into()
+        decimal(units, self.0.into())
     }
 }
 

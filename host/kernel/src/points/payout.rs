@@ -13,6 +13,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::format::pluralize;
 use crate::base::hasher::Hasher;
 use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS};
 use crate::members::Member;
@@ -81,6 +82,17 @@ impl Payout {
         let amount = |points: Points| price.amount(points.0.unsigned_abs(), self.paid.points.0.unsigned_abs()).ok();
         amount(before.plus(row.points))?.checked_sub(amount(before)?)
     }
+
+    /// What some of its rows are worth together, in decimal tokens; `None` without a price.
+    pub fn amount_text<'a>(&self, rows: impl IntoIterator<Item = &'a PayoutRow>) -> Option<String> {
+        let units = rows.into_iter().try_fold(0_u128, |sum, row| sum.checked_add(self.amount_of(row)?))?;
+        Some(self.price.as_ref()?.decimals.format(units))
+    }
+
+    /// The end of its period, ms since 1970.
+    pub fn end_ms(&self) -> u64 {
+        self.until_ms.unwrap_or(self.time_ms)
+    }
 }
 
 /// Why a payout cannot be closed or returned.
@@ -143,9 +155,7 @@ impl Share {
 
     /// The text for the change log.
     pub(crate) fn describe(self) -> String {
-        let Self { members, points } = self;
-        let plural = |count: i64| if count == 1 { "" } else { "s" };
-        format!("{points} point{} to {members} member{}", plural(points.0), plural(members.into()))
+        format!("{} to {}", pluralize(&self.points, "point", "points"), pluralize(&self.members, "member", "members"))
     }
 }
 

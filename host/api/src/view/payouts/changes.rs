@@ -9,7 +9,7 @@ use kernel::points::payout::{self, Payout, PayoutRow};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{AddressChange, MembersAndPoints, PayoutRowView, PayoutTerms, PayoutView, amount};
+use super::{AddressChange, MembersAndPoints, PayoutRowView, PayoutTerms, PayoutView};
 use crate::kinds::PayoutWarningCode;
 
 /// Number of rows in a preview.
@@ -138,7 +138,7 @@ impl PayoutPreview {
             minimum: payout.minimum.0,
             terms: PayoutTerms::of(payout),
             paid: payout.paid.into(),
-            amount: amount(payout, rows),
+            amount: payout.amount_text(rows),
             without_address: payout.without_address.into(),
             below_minimum: payout.below_minimum.into(),
             withheld: payout.expelled.into(),

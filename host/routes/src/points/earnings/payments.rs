@@ -14,12 +14,14 @@ use crate::access::own::OwnNodes;
 pub(super) fn payouts_between(state: &State, from_ms: u64, to_ms: u64) -> Vec<Payout> {
     let (mut found, mut paid_until_ms) = (Vec::new(), 0);
     for payout in state.payouts.values() {
-        if payout.time_ms >= from_ms && paid_until_ms.min(payout.time_ms) < to_ms {
+        let ordered_ms = |time_ms| state.meta.ordered_ms(payout.index, time_ms);
+        let closed_ms = ordered_ms(payout.time_ms);
+        if closed_ms >= from_ms && paid_until_ms.min(closed_ms) < to_ms {
             found.push(payout.clone());
         }
         // The points of a returned payout wait for the next one.
         if payout.has_paid() {
-            paid_until_ms = payout.until_ms.unwrap_or(payout.time_ms);
+            paid_until_ms = ordered_ms(payout.end_ms());
         }
     }
     found
@@ -49,18 +51,15 @@ pub(super) fn read(
         if count > MAX_SUMS {
             return Ok(None);
         }
-        payments.extend(groups.into_iter().map(|((address, returned), rows)| {
-            let units = rows.iter().filter_map(|row| payout.amount_of(row)).fold(0, u128::saturating_add);
-            Payment {
-                payout: payout.name.clone(),
-                time_ms: payout.time_ms,
-                until_ms: payout.until_ms.unwrap_or(payout.time_ms),
-                nodes: rows.len() as u64,
-                points: rows.iter().map(|row| row.points.0).fold(0, i64::saturating_add),
-                amount: payout.price.as_ref().map(|price| price.decimals.format(units)),
-                address,
-                returned,
-            }
+        payments.extend(groups.into_iter().map(|((address, returned), rows)| Payment {
+            payout: payout.name.clone(),
+            time_ms: payout.time_ms,
+            until_ms: payout.end_ms(),
+            nodes: rows.len() as u64,
+            points: rows.iter().map(|row| row.points.0).fold(0, i64::saturating_add),
+            amount: payout.amount_text(&rows),
+            address,
+            returned,
         }));
     }
     Ok(Some(payments))

@@ -73,7 +73,7 @@ fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
     if until_ms > state.meta.stamp_ms {
         return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
     }
-    let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.until_ms.unwrap_or(payout.time_ms));
+    let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.end_ms());
     // A payout that was returned as a whole has paid nothing, so its period can be closed again.
     let paid = state.payouts.values().filter(|payout| payout.has_paid());
     match paid.max_by_key(|payout| end_ms(payout)).filter(|last| end_ms(last) > until_ms) {
