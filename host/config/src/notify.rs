@@ -104,57 +104,40 @@ pub(super) fn hide_secrets(line: &str, before: &str) -> String {
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()
 }
 
-macro_rules! kinds {
-    ($($(#[$doc:meta])* $variant:ident $name:literal,)*) => {
-        /// What a notification reports.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-        pub enum Kind {
-            $($(#[$doc])* #[serde(rename = $name)] $variant,)*
-        }
-
-        impl Kind {
-            /// The names of all kinds.
-            pub const NAMES: &'static [&'static str] = &[$($name),*];
-
-            /// The name in the config and in JSON.
-            pub const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)*
-                }
-            }
-        }
-    };
-}
-
-kinds! {
-    /// A node has a new warning, such as the early warning of a ban.
-    Warning "warning",
-    /// A node's standing became `warned`.
-    Warned "warned",
-    /// A node was suspended.
-    Suspended "suspended",
-    /// A node was banned.
-    Banned "banned",
-    /// A node is back in good standing, or on probation.
-    Recovered "recovered",
-    /// A node has had no contact with the supers for some time.
-    Offline "offline",
-    /// A node that was offline is back.
-    Online "online",
-    /// An owner objected to a ban or suspension.
-    Objection "objection",
-    /// An operator answered an objection.
-    Answer "answer",
-    /// An owner declared or ended maintenance.
-    Maintenance "maintenance",
-    /// An owner retired a node.
-    Retired "retired",
-    /// A problem of the cluster or of the sender began.
-    Alert "alert",
-    /// Such a problem ended.
-    Resolved "resolved",
-    /// A person tests the hooks.
-    Test "test",
+kernel::named_enum! {
+    /// What a notification reports.
+    #[derive(PartialOrd, Ord, Serialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Kind {
+        /// A node has a new warning, such as the early warning of a ban.
+        Warning = "warning",
+        /// A node's standing became `warned`.
+        Warned = "warned",
+        /// A node was suspended.
+        Suspended = "suspended",
+        /// A node was banned.
+        Banned = "banned",
+        /// A node is back in good standing, or on probation.
+        Recovered = "recovered",
+        /// A node has had no contact with the supers for some time.
+        Offline = "offline",
+        /// A node that was offline is back.
+        Online = "online",
+        /// An owner objected to a ban or suspension.
+        Objection = "objection",
+        /// An operator answered an objection.
+        Answer = "answer",
+        /// An owner declared or ended maintenance.
+        Maintenance = "maintenance",
+        /// An owner retired a node.
+        Retired = "retired",
+        /// A problem of the cluster or of the sender began.
+        Alert = "alert",
+        /// Such a problem ended.
+        Resolved = "resolved",
+        /// A person tests the hooks.
+        Test = "test",
+    }
 }
 
 #[cfg(test)]

@@ -18,9 +18,6 @@ kernel::named_enum! {
 }
 
 impl Role {
-    /// The words of all roles, in the order of [`Self::ALL`].
-    pub const NAMES: [&'static str; 4] = ["super", "follower", "validator", "bootstrap"];
-
     /// `None` for the roles that anybody may take.
     pub const fn trusted(self) -> Option<TrustedRole> {
         match self {

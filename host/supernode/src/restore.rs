@@ -213,7 +213,7 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis).map_err(RestoreError::Random)?;
 
-    let draft = with_suffix(&state, ".restoring");
+    let draft = state.with_added_extension("restoring");
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
     let store =
@@ -274,7 +274,7 @@ fn plan_recovery(
         Previous::None => return Ok(Vec::new()),
         Previous::Folder(folder) => folder.to_owned(),
         Previous::Beside => {
-            let old = with_suffix(data_dir, ".old");
+            let old = data_dir.with_added_extension("old");
             // If an earlier restore has left that folder, `mv data data.old` moves the newer one into it.
             let nested = old.join(data_dir.file_name().unwrap_or_default());
             if nested.join(STATE_FILE).exists() { nested } else { old }
@@ -297,10 +297,4 @@ fn plan_recovery(
         warnings.extend(file.exists().then(|| format!("{} was not used: {why}", folder.display())));
         Ok(Vec::new())
     })
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(suffix);
-    path.with_file_name(name)
 }

@@ -106,7 +106,7 @@ impl ApprovalsView {
         let has_signed = |approver: &&Approver| keys.contains(&approver.key);
         let signed: Vec<ApproverView> = approvers.keys.iter().filter(has_signed).map(Into::into).collect();
         Self {
-            approved: signed.len() >= approvers.threshold as usize,
+            approved: approvers.shortfall(keys.iter().copied()).is_none(),
             threshold: approvers.threshold,
             signed,
             missing: approvers.keys.iter().filter(|approver| !has_signed(approver)).map(Into::into).collect(),

@@ -72,7 +72,7 @@ pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Fa
 
 pub fn role(text: &str) -> Result<Role, String> {
     let known = || format!("the roles are {}", Role::NAMES.join(", "));
-    Role::ALL.into_iter().find(|role| role.name() == text).ok_or_else(known)
+    Role::parse(text).ok_or_else(known)
 }
 
 /// Parses `KEY=VALUE` on the command line.

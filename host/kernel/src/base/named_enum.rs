@@ -1,6 +1,6 @@
 //! Enums whose cases have names in JSON, logs and config files.
 
-/// Defines an enum whose cases each have a name, with `ALL`, `name`, `parse` and `Display`.
+/// Defines an enum whose cases each have a name, with `ALL`, `NAMES`, `name`, `parse` and `Display`.
 ///
 /// Answers of the API carry such names as text, because a later release may have more cases. Readers `parse` them.
 #[macro_export]
@@ -17,6 +17,9 @@ macro_rules! named_enum {
         impl $kind {
             /// All cases, in the order of their definition.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$case),+];
+
+            /// Their names, in the same order.
+            pub const NAMES: [&'static str; Self::ALL.len()] = [$($name),+];
 
             /// The name, which stays the same in later releases.
             pub const fn name(self) -> &'static str {

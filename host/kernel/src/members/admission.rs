@@ -11,6 +11,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::format::pluralize;
 use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::checks::service::Endpoint;
 use crate::members::owner::key::OwnerKey;
@@ -314,7 +315,7 @@ impl State {
         if !(1..=max).contains(&uses) {
             return Err(Rejection::OutOfBounds { what: what.into(), min: 1, max: max.into() });
         }
-        let text = format!("issued for {uses} follower{}{}", if uses == 1 { "" } else { "s" }, terms.describe());
+        let text = format!("issued for {}{}", pluralize(&uses, "follower", "followers"), terms.describe());
         let invitation = Some(Invitation { uses, used: 0, terms: terms.clone() });
         self.add_permit((digest, TrustedRole::Follower, valid_ms), (invitation, text), decision, fx)
     }

@@ -43,14 +43,11 @@ impl State {
 
     pub(crate) fn leave(&mut self, leave: &Leave, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(leave.now_ms);
+        let can_leave = self.can_leave(&leave.node);
         let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
-        match member.hot.queue_state {
-            QueueState::Queued | QueueState::Entering => {}
-            // The member is already leaving or out. If it leaves because of its version, a goodbye must not change
-            // that, because members with an outdated version are not paid.
-            QueueState::Leaving | QueueState::Outdated | QueueState::Out | QueueState::OutOutdated => {
-                return Ok(Reply::Done);
-            }
+        // If a member leaves because of its version, a goodbye must not change that, because such members are not paid.
+        if !can_leave {
+            return Ok(Reply::Done);
         }
         member.profile.count_goodbye(now_ms)?;
         if member.hot.queue_state == QueueState::Entering {

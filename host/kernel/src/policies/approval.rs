@@ -157,7 +157,7 @@ impl Approvers {
     }
 
     /// If too few approvers are among these keys: how many are, how many are needed, and the names of the others.
-    fn shortfall(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Option<(u32, u32, Vec<String>)> {
+    pub fn shortfall(&self, keys: impl Iterator<Item = NodeId> + Clone) -> Option<(u32, u32, Vec<String>)> {
         let signed: Vec<&Approver> = self.among(keys).collect();
         let missing = self.keys.iter().filter(|approver| !signed.contains(approver)).map(|a| a.name.clone()).collect();
         (signed.len() < self.threshold as usize).then_some((signed.len() as u32, self.threshold, missing))

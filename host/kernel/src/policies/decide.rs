@@ -57,7 +57,7 @@ impl Slot {
 impl core::str::FromStr for Slot {
     type Err = UnknownSlot;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|slot| slot.name() == text).ok_or(UnknownSlot)
+        Self::parse(text).ok_or(UnknownSlot)
     }
 }
 

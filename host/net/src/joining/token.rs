@@ -82,7 +82,7 @@ impl FromStr for JoinToken {
         let text: String = text.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).collect();
         let parts = text.trim_end_matches('.').strip_prefix("pingward-").and_then(|rest| rest.split_once('.'));
         let (name, encoded) = parts.ok_or(TokenError::NotAToken)?;
-        let role = Role::ALL.into_iter().find(|role| role.name() == name).ok_or(TokenError::NotAToken)?;
+        let role = Role::parse(name).ok_or(TokenError::NotAToken)?;
         let decode = || {
             let bytes = BASE64.decode(encoded).ok()?;
             let (content, _) = bytes.split_last_chunk().filter(|(content, sum)| checksum(role, content) == **sum)?;

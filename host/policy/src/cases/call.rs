@@ -313,8 +313,7 @@ fn columns(rows: &[&Row], extra: Vec<Column>) -> Members {
     let bits = |names: &[String], known: &[&str], width| {
         names.iter().filter_map(|name| bit(name, known, width)).fold(0_u32, |bits, at| bits | 1 << at)
     };
-    let standing =
-        |row: &Row| Standing::ALL.into_iter().find(|standing| Some(standing.name()) == row.standing.as_deref());
+    let standing = |row: &Row| row.standing.as_deref().and_then(Standing::parse);
     Members {
         presence: each(rows, |row| match row.presence {
             RowPresence::Up => presence::UP,

@@ -243,7 +243,7 @@ impl CapturedCase {
     /// Reduces the case to the fewest members that cause its fault.
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = self.view.fault.as_ref().and_then(|fault| {
-            let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind)?;
+            let kind = FaultKind::parse(&fault.kind)?;
             Some(kernel::policies::decide::Fault::new(kind, &fault.message))
         }) else {
             return Ok(());
@@ -290,7 +290,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
     let mut written =
         CaseWriter { remarks: &remarks, name: &name, inputs, names, expected: Expected::Fault(FaultKind::NotPrepared) };
     if let Some(fault) = &view.fault {
-        let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == fault.kind);
+        let kind = FaultKind::parse(&fault.kind);
         written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);
         return Ok(written.text());
     }

@@ -133,7 +133,7 @@ pub fn holder_name(text: &str) -> Result<String, &'static str> {
 }
 
 fn role() -> impl TypedValueParser<Value = OperatorRole> {
-    let find = |name: String| OperatorRole::ALL.into_iter().find(|role| role.name() == name).ok_or("no such role");
+    let find = |name: String| OperatorRole::parse(&name).ok_or("no such role");
     PossibleValuesParser::new(OperatorRole::ALL.map(OperatorRole::name)).try_map(find)
 }
 

@@ -207,18 +207,18 @@ async fn wait_until_ready(api: &ApiClient, slot: Slot, digest: &str) -> Result<(
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
         })?;
         let nodes = nodes(policy);
-        let count = |state: &str| nodes.iter().filter(|node| node.state == state).count();
+        let count = |state: Readiness| nodes.iter().filter(|node| node.state == state.name()).count();
         let all = if policy.validators.is_empty() {
             pluralize(&nodes.len(), "super", "supers")
         } else {
             format!("{} supers and validators", nodes.len())
         };
-        let progress = format!("ready on {} of {all}", count("ready"));
+        let progress = format!("ready on {} of {all}", count(Readiness::Ready));
         if progress != last_note {
             note(&progress);
             last_note = progress;
         }
-        if count("waiting") == 0 {
+        if count(Readiness::Waiting) == 0 {
             let failed: Vec<String> = nodes
                 .iter()
                 .filter(|node| node.state == Readiness::Failed.name())

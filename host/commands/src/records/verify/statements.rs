@@ -48,7 +48,7 @@ fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failur
 }
 
 fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> {
-    let standing = |name| Standing::ALL.into_iter().find(|known| known.name() == name).ok_or("its standing is unknown");
+    let standing = |name| Standing::parse(name).ok_or("its standing is unknown");
     let holding = Holding {
         node: parse_exact("node", &view.node)?,
         standing: view.standing.as_deref().map(standing).transpose()?,
