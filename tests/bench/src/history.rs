@@ -196,7 +196,6 @@ fn backup(dir: &Path, name: &str) -> Result<(u64, Tables)> {
     Ok((store.load()?.meta.settled.0, store.table_usage()?))
 }
 
-/// Returns the sum of the pages.
 fn print_shares(title: &str, shares: &Shares) {
     println!("\n{title:<34} {:>8} {:>8}   bytes per member and round", "rows", "pages");
     let mut sum = Share::default();

@@ -78,12 +78,7 @@ impl SuperProcess {
         let node = status.get("node").and_then(Value::as_str).context("no `node` in /v1/status")?;
         let body = serde_json::json!({ "node": node, "address": other.grpc.to_string() }).to_string();
         self.send("/v1/cluster/members", &body)?;
-        let (route, mut last) = (format!("/v1/cluster/members/{node}/promote"), Ok(()));
-        let promoted = try_until(TIMEOUT, "a promotion", || {
-            last = self.send(&route, "{}");
-            Ok(last.is_ok())
-        });
-        last.and(promoted)?;
+        retry("a promotion", || self.send(&format!("/v1/cluster/members/{node}/promote"), "{}"))?;
         try_until(TIMEOUT, "a super to be ready", || Ok(other.get("/readyz").is_ok()))
     }
 
@@ -319,4 +314,16 @@ fn cpu_times(folder: &Path) -> Result<[f64; 2]> {
     let mut ticks = rest.split(' ').skip(11).map(str::parse::<f64>);
     let mut next = || anyhow::Ok(ticks.next().context("too few fields in /proc/PID/stat")??);
     Ok([next()?, next()?].map(|ticks| ticks / rustix::param::clock_ticks_per_second() as f64))
+}
+
+/// Repeats a request until it succeeds, because a busy machine can cause an election.
+pub(crate) fn retry<T>(what: &str, mut send: impl FnMut() -> Result<T>) -> Result<T> {
+    let mut last = send();
+    let _timeout = try_until(TIMEOUT, what, || {
+        if last.is_err() {
+            last = send();
+        }
+        Ok(last.is_ok())
+    });
+    last.with_context(|| format!("waiting for {what}"))
 }

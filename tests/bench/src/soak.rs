@@ -23,13 +23,13 @@ use raft::LogRetention;
 use rest::bus::Events;
 use serde_json::{Value, json};
 use test_cluster::followers::follower_settings;
-use test_cluster::kit::{Process, Site, TIMEOUT, WebServer, request, send_request, try_until};
+use test_cluster::kit::{Process, Site, WebServer, request, send_request};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::figures::print_target;
 use crate::followers::own_address;
-use crate::process::{SuperProcess, run_node};
+use crate::process::{SuperProcess, retry, run_node};
 
 const ROUND_MS: u64 = 500;
 const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.0/8\"]\n\n\
@@ -120,6 +120,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let passed: u64 = rounds.iter().map(|round| round.passed).sum();
     let (records, payouts) = (joins * RECORDS_PER_JOIN, joins.div_ceil(JOINS_PER_PAYOUT));
     println!("{} rounds, {passed} passed checks, {joins} joins, {payouts} payouts, {records} records", rounds.len());
+    ensure!(passed > 0, "no check has passed, so the load was incomplete");
     println!("\nhighest later period against the one after the second purge");
     let mut met = true;
     for at in 0..supers.len() {
@@ -128,18 +129,6 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         met &= print_target(&format!("memory of super-{}", at + 1), means.fold(0.0, f64::max) / baseline, 1.05, "x");
     }
     Ok(met)
-}
-
-/// Repeats a request until it succeeds, because a busy machine can cause an election.
-fn retry<T>(what: &str, mut send: impl FnMut() -> Result<T>) -> Result<T> {
-    let mut last = send();
-    let _timeout = try_until(TIMEOUT, what, || {
-        if last.is_err() {
-            last = send();
-        }
-        Ok(last.is_ok())
-    });
-    last.with_context(|| format!("waiting for {what}"))
 }
 
 fn text(object: &Value, name: &str) -> Result<String> {

@@ -1,7 +1,7 @@
 //! A web server on loopback that gives one answer to every request, and counts its connections.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -23,7 +23,9 @@ impl WebServer {
         let connections = server.connections.clone();
         let answer = format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
         std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
+            // To serve many addresses of loopback, it must listen on all interfaces.
+            let is_local = |stream: &TcpStream| stream.peer_addr().is_ok_and(|peer| peer.ip().is_loopback());
+            for mut stream in listener.incoming().flatten().filter(is_local) {
                 connections.fetch_add(1, Ordering::SeqCst);
                 if BufReader::new(&stream).lines().map_while(Result::ok).any(|line| line.is_empty()) {
                     let _client_may_be_gone = stream.write_all(answer.as_bytes());
