@@ -137,8 +137,11 @@ impl World {
             )
         });
         let interval_us = self.interval_us;
-        let is_undisturbed =
-            self.oracle.active_faults == 0 && self.oracle.last_fault_us + SUPER_RECOVERY * interval_us < opened_us;
+        // Checks compare times, so clocks that are wrong from the start disturb them too.
+        let can_check = !self.options.scenario.has_services() || self.has_right_clocks();
+        let is_undisturbed = can_check
+            && self.oracle.active_faults == 0
+            && self.oracle.last_fault_us + SUPER_RECOVERY * interval_us < opened_us;
         for (at, number) in record.members.iter().enumerate() {
             let Some((node, standing, strikes)) = before.get(number).copied() else { continue };
             let presence = Presence::from_code(record.presence[at]);

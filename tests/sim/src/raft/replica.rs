@@ -66,6 +66,8 @@ pub struct Raft {
     last_contact_us: Option<Micros>,
     /// A deliberate bug: the leader alone is a majority.
     pub no_quorum: bool,
+    /// An invariant that a message has broken. A panic would end the runs of all other seeds too.
+    pub violation: Option<String>,
     /// Messages to send.
     pub out: Vec<(Id, Message)>,
 }
@@ -89,6 +91,7 @@ impl Raft {
             heartbeat_us: Micros::MAX,
             last_contact_us: None,
             no_quorum: false,
+            violation: None,
             out: Vec::new(),
         }
     }
@@ -267,7 +270,10 @@ impl Raft {
                 continue;
             }
             if at <= self.log.last() {
-                assert!(at > self.commit, "replica {} would truncate the committed entry {at}", self.id);
+                if at <= self.commit {
+                    self.violation = Some(format!("replica {} would truncate the committed entry {at}", self.id));
+                    return;
+                }
                 self.log.truncate(at - 1);
                 changes = true;
             }

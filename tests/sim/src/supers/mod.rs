@@ -202,7 +202,11 @@ impl World {
         match &mut sup.process_state {
             ProcessState::Up(process) => {
                 let raft = process.raft.model_mut().expect("a message of the model");
-                if raft.receive(from, message, now_us, &mut self.random) {
+                let is_elected = raft.receive(from, message, now_us, &mut self.random);
+                if let Some(violation) = raft.violation.take() {
+                    return self.oracle.report_violation(violation);
+                }
+                if is_elected {
                     self.became_leader(to);
                 }
                 self.drive(to);

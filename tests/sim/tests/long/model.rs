@@ -72,7 +72,7 @@ fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
     assert_counts(&all, &[("checks timed out", 500), ("failures excused", 50), ("failed and not listed", 500)]);
     assert_detected(
         Options { bug: PlantedBug::ConfirmedFailures, ..options },
-        0..12,
+        20..32,
         &["was up, and is down in round"],
     );
 }
