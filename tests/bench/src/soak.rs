@@ -120,9 +120,12 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let passed: u64 = rounds.iter().map(|round| round.passed).sum();
     let (records, payouts) = (joins * RECORDS_PER_JOIN, joins.div_ceil(JOINS_PER_PAYOUT));
     println!("{} rounds, {passed} passed checks, {joins} joins, {payouts} payouts, {records} records", rounds.len());
-    ensure!(passed > 0, "no check has passed, so the load was incomplete");
+    // This is no error, because a short run on a busy machine can end before its first check.
+    let mut met = passed > 0;
+    if !met {
+        println!("no check has passed, so the load was incomplete: MISSED");
+    }
     println!("\nhighest later period against the one after the second purge");
-    let mut met = true;
     for at in 0..supers.len() {
         let mut means = periods.iter().skip(2).filter_map(|means| means.get(at).copied());
         let baseline = means.next().context("no baseline")?;
