@@ -17,8 +17,8 @@ unsafe extern "C" {
     fn mi_option_set_default(option: c_int, value: c_long);
 }
 
-/// Returns free pages to the system at once. Otherwise the allocator reuses them for blocks that need only a part of
-/// them, and a super's memory creeps up. Call it before any other thread starts.
+/// Returns free pages to the system at once. With the default delay, a super needs more memory, and that grows faster in
+/// `bench soak`. Call it before any other thread starts.
 pub fn return_free_pages_at_once() {
     // SAFETY: The signature is that of `mimalloc.h`, and no other thread reads the options yet.
     unsafe { mi_option_set_default(PURGE_DELAY, 0) }

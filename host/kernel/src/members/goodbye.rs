@@ -45,7 +45,7 @@ impl State {
         let now_ms = self.advance_time(leave.now_ms);
         let can_leave = self.can_leave(&leave.node);
         let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
-        // If a member leaves because of its version, a goodbye must not change that, because such members are not paid.
+        // A member with an outdated version is not paid, and its goodbye must not change that.
         if !can_leave {
             return Ok(Reply::Done);
         }

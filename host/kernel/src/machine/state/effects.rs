@@ -22,8 +22,8 @@ pub(crate) enum Mode {
     Simulated,
 }
 
-/// The rows that many commands change: the meta row, and blocks of members. For a small command, copying them costs more
-/// than all its other work, so commands that are stored together write them only once.
+/// The rows that many commands change: the meta row, and blocks of members. They are large, and only their last copy is
+/// stored, so commands that are stored together write them once.
 #[derive(Debug, Default)]
 pub struct SharedRows {
     member_blocks: BTreeSet<u32>,
