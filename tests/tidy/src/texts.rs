@@ -120,16 +120,12 @@ fn the_readme_leads_to_every_page_of_the_manual() {
 }
 
 #[test]
-fn the_manual_is_short_enough_to_be_read() {
-    const MOST_WORDS: usize = 29_000;
-    /// Nobody reads these from top to bottom: two generated tables, and the exact rules.
-    const REFERENCE: [&str; 3] = ["alerts.md", "settings.md", "protocol.md"];
-    let mut pages = files(&root().join("host/docs"), ".md");
-    pages.retain(|page| !REFERENCE.iter().any(|name| page.ends_with(name)));
-    pages.push(root().join("README.md"));
+fn a_newcomers_path_is_short() {
+    const MOST_WORDS: usize = 2_400;
+    let pages = ["README.md", "host/docs/concepts.md", "host/docs/first-cluster.md"];
     // The same count as that of `wc -w`.
-    let words: usize = pages.iter().map(|page| read(page).split_whitespace().count()).sum();
-    assert!(words < MOST_WORDS, "the manual has {words} words; remove repetition until it has under {MOST_WORDS}");
+    let words: usize = pages.iter().map(|page| read(&root().join(page)).split_whitespace().count()).sum();
+    assert!(words < MOST_WORDS, "{pages:?} have {words} words; move details to other pages until under {MOST_WORDS}");
 }
 
 #[test]
