@@ -3,7 +3,8 @@
 //! A follower declares its [`service`]. Each super that it is connected to checks it once a round ([`walk`]), at an
 //! address that [`target`] selects and [`filter`] permits. The component in the slot `check` builds the request and
 //! judges the reply ([`exchange`]). The results ([`result`]) travel in the signed partial reports, and [`report`] merges
-//! them. The [`pool`] lists the endpoints that passed.
+//! them. [`failure`] remembers a service's failed checks, and [`common_cause`] whether other services share them. The
+//! [`pool`] lists the endpoints that serve best, and [`damping`] keeps flapping ones out.
 //!
 //! Invariants: a super's own trouble is never a member's failure. No bytes of a reply leave the super that read them.
 //!
@@ -16,8 +17,11 @@ use minicbor::{Decode, Encode};
 use crate::{FeatureLevel, State};
 
 pub mod common_cause;
+pub mod damping;
 pub mod exchange;
+pub mod failure;
 pub mod filter;
+pub(crate) mod finding;
 pub mod pool;
 pub mod report;
 pub mod result;
@@ -27,7 +31,7 @@ pub mod target;
 pub mod walk;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 /// What checks do: the setting `checks.mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]

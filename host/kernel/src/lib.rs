@@ -14,6 +14,8 @@
 //! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests. [`history_reach`] says whether a
 //!    super stores enough history for that.
 //!
+//! `legacy` has the rules of judgement and of the pool that only earlier feature levels use.
+//!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
@@ -25,6 +27,7 @@ extern crate alloc;
 pub mod base;
 pub mod checks;
 pub mod history_reach;
+mod legacy;
 pub mod machine;
 pub mod members;
 pub mod operator;

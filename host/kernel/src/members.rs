@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::service::ServiceData;
 use crate::members::admission::AdmissionError;
+use crate::members::facts::LastSeen;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
@@ -20,13 +21,14 @@ use crate::{
     Standing,
 };
 
+mod absence;
 pub mod admission;
+pub mod facts;
 pub mod goodbye;
 pub mod join;
 pub mod owner;
 mod profile;
 pub mod queue;
-pub mod reason;
 pub mod reception;
 pub mod reliability;
 pub mod remove;
@@ -36,6 +38,7 @@ pub mod unpaid;
 pub mod warning;
 pub mod welcome;
 
+pub use absence::Absence;
 pub use profile::SharedProfile;
 pub use table::NodeTable;
 
@@ -255,11 +258,9 @@ pub struct Hot {
     /// The last round in which a guardrail held the request of that policy; 0 = none.
     #[n(19)]
     pub held_at: RoundId,
-    /// Number of trusted rounds since its last ping in which its absence was excused. Two values are special:
-    /// [`ABSENCE_COUNTED`] and [`REMOVED_BY_SUPERS`].
     #[n(20)]
     #[cbor(default)]
-    pub excused_absence_rounds: u16,
+    pub absence: Absence,
     /// A ban that the policy requested and a guardrail postponed. Stored only if the policy has cleared its memory of
     /// the member: it then cannot request the ban again, so the cluster must remember it.
     #[n(21)]
@@ -270,6 +271,17 @@ pub struct Hot {
     /// Whether no super has pinged it since an outage of the supers. See [`goodbye`].
     #[cbor(n(23), default, skip_if = "core::ops::Not::not")]
     pub is_unseen_since_outage: bool,
+    /// `None` until its first round at feature level 7.
+    #[n(24)]
+    pub last_seen: Option<LastSeen>,
+    /// The supers at which its service passed in the latest round in which it did, one bit per seat. 0 = it has not
+    /// passed at feature level 7, or all of them were removed.
+    #[cbor(n(25), default, skip_if = "is_zero")]
+    pub passed_by: u8,
+}
+
+const fn is_zero(seats: &u8) -> bool {
+    *seats == 0
 }
 
 /// A postponed ban. See [`Hot::pending_ban`].
@@ -282,14 +294,6 @@ pub struct PendingBan {
     #[n(1)]
     pub reason: u16,
 }
-
-/// Value of [`Hot::excused_absence_rounds`] after an absence has counted. No grace period excuses the member again
-/// until a super has pinged it.
-pub const ABSENCE_COUNTED: u16 = u16::MAX;
-
-/// Value of [`Hot::excused_absence_rounds`] for a member that a restore or an outage of the supers removed from the
-/// queue. Its return needs none of the round's joins.
-pub const REMOVED_BY_SUPERS: u16 = u16::MAX - 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
@@ -309,6 +313,11 @@ impl Member {
     pub fn has_answered(&self) -> bool {
         self.hot.queue_state.is_queued()
             && (self.hot.presence == Presence::Up || self.profile.without_service_since.is_some())
+    }
+
+    /// Whether it answered in its last round in the queue, and an enforced check kept it from being up.
+    pub fn lacks_service(&self) -> bool {
+        self.profile.without_service_since.is_some()
     }
 
     /// Whether the member said goodbye and came back after the settlement of `base`, or later. A round that opened with

@@ -176,11 +176,10 @@ pub fn explain(
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
-        let has_failed_check = background.facts & fact::FAILED_CHECK != 0;
         let in_pool =
             (state.check_mode() != CheckMode::Off).then(|| state.pool().iter().any(|entry| *entry.node == node));
         let endpoint = member.profile.endpoint().filter(|_| in_pool.is_some_and(|in_pool| in_pool || shows_addresses));
-        let pool_return = member.profile.pool_return_round().filter(|round| in_pool == Some(false) && *round > settled);
+        let pool_return = state.pool_return_round(&member).filter(|_| in_pool == Some(false));
         Explanation {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
@@ -199,7 +198,7 @@ pub fn explain(
             exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
             reward_policy,
             points: stored.reward.map(|(points, _)| points),
-            moves: stored.moves.iter().map(|moved| MoveView::of(moved, state).worded_for(has_failed_check)).collect(),
+            moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
             others: stored.others.map(|(hits, moves)| OthersHit {
                 warned: hits.warned,
                 suspended: hits.suspended,
@@ -348,7 +347,7 @@ fn situation_of(
         round: settled.0,
         standing: hot.standing.name().into(),
         strikes: hot.strikes,
-        reason: non_empty(&member.shown_reason()),
+        reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),

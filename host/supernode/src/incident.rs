@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use api::view::{Cause, CauseKind};
-use kernel::members::reason::for_failed_checks;
 use kernel::{MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Standing};
 use store::{Store, StoreError};
 use wire::message::Incident;
@@ -14,7 +13,7 @@ pub const PAGE: usize = 1_000;
 /// A member's current key and its number.
 pub type MemberKeys = (NodeId, MemberNumber);
 
-/// Whether a member answered in a round, and was down by its check.
+/// Whether a member answered in a round, and failed an enforced check.
 pub fn has_failed_check(record: &RoundRecord, number: MemberNumber) -> bool {
     record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&number).is_ok())
 }
@@ -38,18 +37,13 @@ pub fn read_cause(store: &Store, (node, number): MemberKeys, moved: &Move) -> Re
 }
 
 /// Reads the current or latest incident of a member that has this standing. Blocks the thread.
-pub fn read_last(store: &Store, member: MemberKeys, standing: Standing) -> Result<Option<Incident>, StoreError> {
-    let (moves, bans) = (store.moves(Some(member.0), None, PAGE)?.items, store.bans_of(&member.0)?);
-    find_last(store, member, (&moves, bans.last().map(|ban| &ban.moved)), standing)
+pub fn read_last(store: &Store, node: NodeId, standing: Standing) -> Result<Option<Incident>, StoreError> {
+    let (moves, bans) = (store.moves(Some(node), None, PAGE)?.items, store.bans_of(&node)?);
+    Ok(find_last(&moves, bans.last().map(|ban| &ban.moved), standing))
 }
 
 /// History keeps bans longer than other changes, so `last_ban` may be all that is left of an incident that lasts.
-pub fn find_last(
-    store: &Store,
-    member: MemberKeys,
-    (moves, last_ban): (&[Move], Option<&Move>),
-    standing: Standing,
-) -> Result<Option<Incident>, StoreError> {
+pub fn find_last(moves: &[Move], last_ban: Option<&Move>, standing: Standing) -> Option<Incident> {
     let lasting_ban = last_ban.filter(|_| matches!(standing, Standing::Banned | Standing::Probation));
     let mut moves: Vec<&Move> = moves.iter().chain(lasting_ban).collect();
     moves.retain(|moved| moved.from != Standing::Good || moved.to != Standing::Good);
@@ -59,15 +53,14 @@ pub fn find_last(
     }
     let bad = moves.iter().filter(|moved| moved.to.is_worse_than(Standing::Good));
     let worst = bad.reduce(|later, earlier| if earlier.to.is_worse_than(later.to) { earlier } else { later });
-    let Some((worst, first)) = worst.zip(moves.last()) else { return Ok(None) };
-    let has_failed_check = read_cause(store, member, worst)?.is_some_and(|cause| cause.is_failed_check());
-    Ok(Some(Incident {
+    let (worst, first) = worst.zip(moves.last())?;
+    Some(Incident {
         standing: worst.to,
-        reason: if has_failed_check { for_failed_checks(&worst.reason) } else { worst.reason.clone() },
+        reason: worst.reason.clone(),
         round: worst.round,
         time_ms: worst.now_ms,
         by_operator: matches!(worst.by, MoveCause::Operator(_)),
         began_ms: first.now_ms,
         ended_ms: moves.first().filter(|latest| latest.to == Standing::Good).map(|latest| latest.now_ms),
-    }))
+    })
 }

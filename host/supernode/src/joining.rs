@@ -154,16 +154,15 @@ impl SetupService {
         request: Request<pb::LastIncidentRequest>,
     ) -> Result<Response<pb::LastIncidentAnswer>, Status> {
         let (node, _) = caller(&request)?;
-        let (member, settled) = self.group.read(|state| {
-            (state.members.get(&node).map(|member| (member.profile.number, member.hot.standing)), state.meta.settled)
-        });
-        let (number, standing) = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
+        let (member, settled) =
+            self.group.read(|state| (state.members.get(&node).map(|member| member.hot.standing), state.meta.settled));
+        let standing = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
         let permit = Arc::clone(&self.incident_reads).try_acquire_owned();
         let (permit, store) = (permit.map_err(|_| unavailable("the super is busy; retry"))?, Arc::clone(&self.store));
         // The permit moves along, because the read goes on if the caller hangs up.
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            incident::read_last(&store, (node, number), standing)
+            incident::read_last(&store, node, standing)
         });
         let incident = read.await.map_err(unavailable)?.map_err(unavailable)?;
         Ok(Response::new(pb::LastIncidentAnswer { settled: settled.0, incident: incident.map(write_incident) }))

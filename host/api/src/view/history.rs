@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use kernel::members::reason::for_failed_checks;
 use kernel::policies::decide::Slot;
 use kernel::round::{Presence, cause};
 use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
@@ -292,25 +291,10 @@ impl MoveView {
         }
     }
 
-    /// Converts a change that has just happened, so that the state still shows whether a check has caused it.
-    pub fn of_event(moved: &Move, state: &State) -> Self {
-        Self::of(moved, state).worded_for(state.members.get(&moved.node).is_some_and(|member| member.lacks_service()))
-    }
-
-    /// Adds the cause of a policy's decision, and words the reason to fit it.
+    /// Adds the cause of a policy's decision.
     #[must_use]
     pub fn caused_by(self, cause: Option<Cause>) -> Self {
-        let moved = self.worded_for(cause.as_ref().is_some_and(Cause::is_failed_check));
-        Self { cause, ..moved }
-    }
-
-    /// Words a policy's reason for a member that answered, if it has failed its check.
-    #[must_use]
-    pub fn worded_for(mut self, has_failed_check: bool) -> Self {
-        if has_failed_check && self.policy.is_some() {
-            self.reason = self.reason.as_deref().map(for_failed_checks);
-        }
-        self
+        Self { cause, ..self }
     }
 }
 

@@ -381,7 +381,7 @@ impl NodeDetail {
         let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());
         let until = nonzero_round(hot.until).filter(|_| hot.standing.is_excluded());
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
-        let reason = non_empty(&member.shown_reason());
+        let reason = non_empty(&profile.reason);
         let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
         let is_missing = state.is_missing(member) && !maintenance.as_ref().is_some_and(|window| window.is_active());
         let is_at_fault = is_missing || hot.standing.is_worse_than(Standing::Good);

@@ -6,7 +6,6 @@ use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
-use kernel::members::reason::for_failed_checks;
 use kernel::{FeatureLevel, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -147,15 +146,7 @@ impl ObjectionView {
     /// Converts an objection.
     pub fn of(node: &NodeId, objection: &Objection, state: &State) -> Self {
         let (contested, member) = (objection.contested.as_ref(), state.members.get(node));
-        let reason = contested.map(|contested| {
-            let is_for_checks =
-                |member: &Member| member.lacks_service() && contested.round == Some(member.hot.excluded_at);
-            if member.is_some_and(is_for_checks) {
-                for_failed_checks(&contested.reason)
-            } else {
-                contested.reason.clone()
-            }
-        });
+        let reason = contested.map(|contested| contested.reason.clone());
         Self {
             node: node.to_string(),
             name: name_of(state, node),

@@ -28,7 +28,7 @@ impl Tally {
         match event {
             ClusterEvent::Round(record) => self.round(record),
             ClusterEvent::Moved(moved) => {
-                let reason = MoveView::of_event(moved, state).reason.unwrap_or_default();
+                let reason = MoveView::of(moved, state).reason.unwrap_or_default();
                 self.moved(&Move { reason, ..Move::clone(moved) }, &name(state, &moved.node))
             }
             ClusterEvent::Claimed { node, answer: Ok(paid) } => {

@@ -1,15 +1,13 @@
-//! Excuses failed checks whose cause other services show too. See `protocol.md#common-causes`.
+//! Whether a failed check has a cause that is common to the services. See `protocol.md#common-causes`.
 //!
-//! The [guard](crate::round::guard) notices many failures in one round. But an origin that stops, or a super's clock that
-//! is slightly wrong, pushes members over the limit one by one, and each loss would become the guard's new baseline. So
-//! a failure counts only if it sets the member apart from the others. It does not if:
+//! A common cause is a change in most services at once. A super's checks show one if most of the other services that
+//! were working:
+//! - fail in the same way; or
+//! - measure more than half of the time that failed, and clearly more than they usually do. An origin that stops, or a
+//!   clock that is slightly wrong, pushes members over the limit one by one, so the first ones fail alone.
 //!
-//! - it measures a time, and most other services at the same super show a good part of that time;
-//! - it measures nothing, and several members that used to be up have failed in exactly the same way;
-//! - a certificate seems expired while the cluster's time is in doubt.
-//!
-//! An excused member is unknown, so it stays in the guard's baseline, and rounds become suspect if the cause spreads.
-//! It is neither paid nor in the pool, so owners gain nothing but time if they fail together on purpose.
+//! Healthy services are at most half as old as the limit allows, or usually that old. So neither their age nor their
+//! distance explains the failure of another one.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -17,280 +15,282 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::CheckMode;
+use super::failure::{Failure, MAX_EXCUSE_MS};
 use super::report::{CheckColumns, CheckReport};
-use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use super::result::{CheckOutcome, CheckResult, HostReason};
 use crate::members::Member;
-use crate::round::{Presence, Report, fact};
-use crate::{Effects, FeatureLevel, NodeId, RoundId, Seat, State};
+use crate::{Seat, State};
 
-/// Another service shows the same cause if its time is at least the failed one divided by this.
-const SIMILAR_DIVISOR: i64 = 4;
-/// Fewest members whose equal failures show a common cause.
-const MIN_EQUAL: usize = 3;
-/// They must also be at least the queue divided by this.
-const EQUAL_DIVISOR: usize = 10;
-/// Longest time in which a member may catch up after the cause has ended, ms.
-const MAX_CATCH_UP_MS: u64 = 24 * 3_600_000;
-/// Longest time after a member's first failure in which it is excused, or excuses others, ms.
-pub(super) const MAX_EXCUSE_MS: u64 = 7 * MAX_CATCH_UP_MS;
-/// The end of an excuse whose cause still shows.
-const OPEN_END: RoundId = RoundId(u64::MAX);
+/// A time is unusual if it exceeds the usual one by more than that divided by this.
+const UNUSUAL_DIVISOR: u64 = 4;
 
-/// The failures of a service since it last passed, if they are of a kind that can have a common cause.
+/// The medians that one super usually measures in passed checks, µs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Failure {
-    /// The first verdict of the current kind.
+pub struct UsualTimes {
     #[n(0)]
-    verdict: Verdict,
-    /// The round of the first failure.
+    pub(super) seat: Seat,
+    /// The size of the values that are times, such as ages or offsets.
     #[n(1)]
-    since: RoundId,
-    /// The last round that is excused; 0 = none.
+    value_us: u64,
     #[n(2)]
-    excused_until: RoundId,
-    /// Whether an operator has decided that the failures count.
-    #[n(3)]
-    is_accepted: bool,
+    duration_us: u64,
 }
 
-impl Failure {
-    fn of(member: &Member) -> Option<Self> {
-        member.profile.service.as_ref()?.failure
-    }
-
-    fn is_open(&self, state: &State, round: RoundId) -> bool {
-        !self.is_accepted && round.since(self.since).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
-    }
-
-    fn is_excused(&self, state: &State, round: RoundId) -> bool {
-        self.is_open(state, round) && round <= self.excused_until
-    }
+/// How a check has failed, as far as failures are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Symptom {
+    /// The host failed it. A broken network gives several of the host's reasons at once.
+    NoReply,
+    /// The component failed it with this reason, such as a missing file.
+    WrongReply(u16),
+    /// The component failed it with this reason, whose value is a time.
+    Behind(u16),
 }
 
-/// How a kind of failure is compared with other services.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Comparison {
-    /// The value is a time with this unit in µs, such as an age or the offset of a clock.
-    Value(u64),
-    /// The exchange took too long.
+/// What a time measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Measure {
     Duration,
-    /// The verdict is the same or not, such as a missing file.
-    Equality,
-    /// The verdict depends on the date.
-    Date,
+    /// The value of a reason.
+    Value(u16),
+}
+
+/// One super's results for the services that were working. Each list has times in µs, ascending.
+#[derive(Default)]
+struct View {
+    services: usize,
+    measured: BTreeMap<Measure, Vec<i64>>,
+    /// Has a 0 for each failure whose value is no time.
+    failed: BTreeMap<Symptom, Vec<i64>>,
+}
+
+/// How many other services a failure was compared with, and how many of them resemble it.
+#[derive(Clone, Copy, Default)]
+struct Resemblance {
+    others: usize,
+    failing: usize,
+    changed: usize,
+}
+
+impl Resemblance {
+    /// `None` without other services.
+    const fn is_common(self) -> Option<bool> {
+        if self.others == 0 {
+            return None;
+        }
+        Some(2 * self.failing > self.others || 2 * self.changed > self.others)
+    }
 }
 
 /// The checks of the round after the last settled one, prepared for comparisons.
-struct Evidence<'a> {
+pub(crate) struct Evidence<'a> {
     state: &'a State,
     checks: &'a CheckReport,
-    round: RoundId,
     /// The texts of the component.
     reasons: &'a [String],
-    times: BTreeMap<Seat, Times>,
-    /// The number of members with each reason and value.
-    equal: BTreeMap<(u16, i64), usize>,
-}
-
-/// The times that one super measured, each list ascending.
-#[derive(Default)]
-struct Times {
-    /// The durations of the checks that passed, µs.
-    passed: Vec<i64>,
-    /// For each reason that measures a time: its values, and how many of them failed.
-    by_reason: BTreeMap<u16, (Vec<i64>, usize)>,
+    /// Empty if no check has failed.
+    views: BTreeMap<Seat, View>,
+    /// Number of services in the queue that were working; 0 if no check has failed.
+    working: usize,
 }
 
 impl<'a> Evidence<'a> {
-    fn gather(state: &'a State, checks: &'a CheckReport) -> Self {
+    pub(crate) fn gather(state: &'a State, checks: &'a CheckReport) -> Self {
         let row = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
-        let round = state.meta.settled.next();
-        let mut evidence = Self { state, checks, round, reasons, times: BTreeMap::new(), equal: BTreeMap::new() };
-        if checks.counts().failed > 0 {
-            evidence.times = checks.seats.iter().map(|(seat, columns)| (*seat, evidence.times_of(columns))).collect();
-            evidence.equal = evidence.count_equal();
+        let mut evidence = Self { state, checks, reasons, views: BTreeMap::new(), working: 0 };
+        if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
+            let members = state.queued().map(|(_, member)| member).enumerate();
+            let working: Vec<usize> = members.filter(|(_, member)| was_working(member)).map(|(at, _)| at).collect();
+            evidence.working = working.len();
+            for (seat, columns) in &checks.seats {
+                let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
+                evidence.views.insert(*seat, view);
+            }
         }
         evidence
     }
 
-    /// `None` if only the member can cause this failure.
-    fn comparison(&self, verdict: Verdict) -> Option<Comparison> {
-        match HostReason::from_code(verdict.reason) {
-            None => Some(verdict.time_unit_us(self.reasons).map_or(Comparison::Equality, Comparison::Value)),
-            Some(HostReason::Timeout) => Some(Comparison::Duration),
-            Some(HostReason::CertificateUntrusted) => Some(Comparison::Equality),
-            Some(HostReason::CertificateExpired) => Some(Comparison::Date),
-            Some(_) => None,
-        }
-    }
-
-    fn times_of(&self, columns: &CheckColumns) -> Times {
-        let mut times = Times::default();
-        for CheckResult { verdict, duration_us } in columns.results() {
-            match verdict.outcome {
-                CheckOutcome::Passed => times.passed.push(duration_us.into()),
-                CheckOutcome::Failed => {}
-                CheckOutcome::Unknown => continue,
-            }
-            if matches!(self.comparison(verdict), Some(Comparison::Value(_))) {
-                let (values, failed) = times.by_reason.entry(verdict.reason).or_default();
-                values.push(verdict.value);
-                *failed += usize::from(verdict.outcome == CheckOutcome::Failed);
-            }
-        }
-        times.passed.sort_unstable();
-        times.by_reason.values_mut().for_each(|(values, _)| values.sort_unstable());
-        times
-    }
-
-    /// Members that have left the queue count too: the first ones that a slow cause hits are banned before it shows.
-    fn count_equal(&self) -> BTreeMap<(u16, i64), usize> {
-        let queued = self.state.queued().enumerate().map(|(at, (_, member))| (member, self.checks.result(at)));
-        let others = self.state.members.values().filter(|member| !member.hot.queue_state.is_queued());
-        let mut equal = BTreeMap::new();
-        for (member, result) in queued.chain(others.map(|member| (member, None))) {
-            let stored = Failure::of(member);
-            let latest = result.map(|result| result.verdict).filter(|it| it.outcome != CheckOutcome::Unknown);
-            if let Some(verdict) = latest.or(stored.map(|failure| failure.verdict))
-                && verdict.outcome == CheckOutcome::Failed
-                && member.hot.last_up > RoundId(0)
-                && stored.is_none_or(|failure| failure.is_open(self.state, self.round))
-            {
-                *equal.entry((verdict.reason, verdict.value)).or_default() += 1;
-            }
-        }
-        equal
-    }
-
-    /// Whether other services show the cause of a failure at the super on a seat.
-    fn is_common(&self, seat: Seat, CheckResult { verdict, duration_us }: CheckResult) -> bool {
-        let (Some(comparison), Some(times)) = (self.comparison(verdict), self.times.get(&seat)) else { return false };
-        match comparison {
-            // Both numbers include the failure itself.
-            Comparison::Value(_) => times.by_reason.get(&verdict.reason).is_some_and(|(values, failed)| {
-                2 * count_similar(values, verdict.value) > times.passed.len() + failed + 1
-            }),
-            Comparison::Duration => 2 * count_similar(&times.passed, duration_us.into()) > times.passed.len(),
-            Comparison::Equality => {
-                let needed = MIN_EQUAL.max(self.state.queue.len().div_ceil(EQUAL_DIVISOR));
-                self.equal.get(&(verdict.reason, verdict.value)).is_some_and(|members| *members >= needed)
-            }
-            Comparison::Date => self.state.meta.suspected_offset_ms().is_some(),
-        }
-    }
-
-    /// The failure of the member at a position after this round, and whether this round's is excused.
-    fn judge(&self, at: usize, member: &Member) -> (Option<Failure>, bool) {
-        let (round, stored) = (self.round, Failure::of(member));
+    /// The failures of the member at a position, including this round's; `None` if it has passed since the last one.
+    pub(crate) fn failure(&self, at: usize, member: &Member) -> Option<Failure> {
+        let stored = member.profile.service.as_deref()?.failure;
         match self.checks.outcome(at) {
-            CheckOutcome::Passed => return (None, false),
-            CheckOutcome::Failed if self.checks.mode == CheckMode::Enforce => {}
-            CheckOutcome::Failed | CheckOutcome::Unknown => return (stored, false),
+            CheckOutcome::Passed => return None,
+            CheckOutcome::Unknown => return stored,
+            CheckOutcome::Failed => {}
         }
-        // As with a void check, one super that may be wrong is enough.
-        let common = self.checks.by_seat(at).find(|(seat, result)| self.is_common(*seat, *result));
-        let result = common.map(|(_, result)| result).or_else(|| self.checks.result(at));
-        let verdict = result.unwrap_or_default().verdict;
-        let Some(comparison) = self.comparison(verdict) else { return (stored, false) };
-        let first = Failure { verdict, since: round, excused_until: RoundId(0), is_accepted: false };
-        let mut failure = stored.unwrap_or(first);
-        if common.is_some() {
-            failure.excused_until = OPEN_END;
-        } else if failure.excused_until == OPEN_END {
-            failure.excused_until = round.plus(self.catch_up_rounds(&failure));
+        let round = self.state.meta.settled.next();
+        let mut failure = stored.unwrap_or(Failure::new(round));
+        match self.witnesses(at, member).next() {
+            Some((_, result)) if self.is_shared(at, member) => {
+                failure.add_shared(round, self.value_us(result).unwrap_or(0).unsigned_abs() / 1_000);
+            }
+            Some(_) | None => failure.add_lone(round, &self.state.meta.settings),
         }
-        let is_same = |other: Verdict| {
-            other.reason == verdict.reason && (comparison != Comparison::Equality || other.value == verdict.value)
+        Some(failure)
+    }
+
+    /// The failed checks of a member at the supers at which it passed last. Another super may reach it by another
+    /// address family or route, on which it never served.
+    pub(crate) fn witnesses(&self, at: usize, member: &Member) -> impl Iterator<Item = (Seat, CheckResult)> {
+        let passed_by = member.hot.passed_by;
+        self.checks.failures(at).filter(move |(seat, _)| passed_by == 0 || seat.is_in(passed_by))
+    }
+
+    /// Whether every witness that can compare the member with others shows a common cause.
+    fn is_shared(&self, at: usize, member: &Member) -> bool {
+        let answers =
+            self.witnesses(at, member).filter_map(|(seat, result)| self.is_common_at(seat, at, member, result));
+        if let Some(is_shared) = answers.reduce(|one, other| one && other) {
+            return is_shared;
+        }
+        let Some((_, result)) = self.witnesses(at, member).next() else { return false };
+        let mut all = Resemblance::default();
+        for seat in self.views.keys() {
+            let one = self.compare_at(*seat, at, member, result);
+            all.others += one.others;
+            all.failing += one.failing;
+            all.changed += one.changed;
+        }
+        // If the only service that was working fails, then all do.
+        all.is_common().unwrap_or(self.working == 1 && was_working(member) && has_passed_before(member))
+    }
+
+    /// Whether the checks of one super show a common cause of a failure; `None` if it checked no other working service.
+    pub(super) fn is_common_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Option<bool> {
+        self.compare_at(seat, at, member, failed).is_common()
+    }
+
+    fn compare_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Resemblance {
+        let Some(view) = self.views.get(&seat) else { return Resemblance::default() };
+        let usual = self.state.meta.usual_times.iter().flatten().find(|usual| usual.seat == seat);
+        let all = self.compare(view, usual, failed);
+        let own_result = self.checks.result_of(seat, at).filter(|_| was_working(member));
+        let own = self.compare(&self.view_of(own_result), usual, failed);
+        Resemblance {
+            others: all.others - own.others,
+            failing: all.failing - own.failing,
+            changed: all.changed - own.changed,
+        }
+    }
+
+    fn compare(&self, view: &View, usual: Option<&UsualTimes>, failed: CheckResult) -> Resemblance {
+        let alike = view.failed.get(&self.symptom(failed)).map_or(&[][..], Vec::as_slice);
+        let mut resemblance = Resemblance { others: view.services, failing: alike.len(), changed: 0 };
+        let count_changed = |measure, time_us: i64, usual_us: u64| {
+            let unusual_us = usual_us.saturating_add(usual_us / UNUSUAL_DIVISOR);
+            let times = view.measured.get(&measure).map_or(&[][..], Vec::as_slice);
+            count_beyond(times, time_us, unusual_us.max(time_us.unsigned_abs() / 2))
         };
-        // Another failure in between must not end the time to catch up.
-        if !is_same(failure.verdict) && (common.is_some() || failure.excused_until < round) {
-            failure.verdict = verdict;
+        if let Some(value_us) = self.value_us(failed) {
+            // A mirror that is far behind other stale ones has a cause of its own.
+            resemblance.failing = count_beyond(alike, value_us, value_us.unsigned_abs() / 2);
+            let usual_us = usual.map_or(0, |usual| usual.value_us);
+            resemblance.changed = count_changed(Measure::Value(failed.verdict.reason), value_us, usual_us);
+        } else if failed.verdict.reason == HostReason::Timeout.code() {
+            let usual_us = usual.map_or(0, |usual| usual.duration_us);
+            resemblance.changed = count_changed(Measure::Duration, failed.duration_us.into(), usual_us);
         }
-        (Some(failure), is_same(failure.verdict) && failure.is_excused(self.state, round))
+        resemblance
     }
 
-    /// Members also recover one by one. The first age that failed is about the limit, within which a working mirror
-    /// synchronises. Without such a measure, the member gets as long again as it has failed.
-    fn catch_up_rounds(&self, failure: &Failure) -> u64 {
-        let interval_ms = self.state.meta.settings.interval_ms.max(1);
-        let time_ms = match self.comparison(failure.verdict) {
-            Some(Comparison::Value(unit_us)) => failure.verdict.value.unsigned_abs().saturating_mul(unit_us) / 1_000,
-            Some(Comparison::Equality) => self.round.since(failure.since).saturating_mul(interval_ms),
-            Some(Comparison::Duration | Comparison::Date) | None => 0,
-        };
-        time_ms.min(MAX_CATCH_UP_MS) / interval_ms
-    }
-}
-
-/// The number of ascending `times` that have the sign of `failed`, and a good part of its size.
-fn count_similar(times: &[i64], failed: i64) -> usize {
-    let least = failed / SIMILAR_DIVISOR + (failed % SIMILAR_DIVISOR).signum();
-    match failed {
-        0 => 0,
-        1.. => times.len() - times.partition_point(|time| *time < least),
-        ..0 => times.partition_point(|time| *time <= least),
-    }
-}
-
-impl Report {
-    /// Excuses the failures of a trusted round that may have a common cause. Returns whether there are any.
-    pub(crate) fn excuse_common_failures(&mut self, state: &State) -> bool {
-        let applies = state.has_level(FeatureLevel::SIX) && !self.guard_result.is_suspect();
-        let Some(checks) = self.checks.as_deref_mut().filter(|_| applies) else { return false };
-        let evidence = Evidence::gather(state, checks);
-        let mut excused = Vec::new();
-        let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts));
-        for (at, ((_, member), (presence, facts))) in members.enumerate() {
-            if *facts & fact::FAILED_CHECK != 0 && evidence.judge(at, member).1 {
-                (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK | fact::COMMON_CAUSE);
-                excused.push(at);
+    fn view_of(&self, results: impl IntoIterator<Item = CheckResult>) -> View {
+        let mut view = View::default();
+        for result in results.into_iter().filter(|result| result.verdict.outcome != CheckOutcome::Unknown) {
+            let value_us = self.value_us(result);
+            view.services += 1;
+            view.measured.entry(Measure::Duration).or_default().push(result.duration_us.into());
+            if let Some(value_us) = value_us {
+                view.measured.entry(Measure::Value(result.verdict.reason)).or_default().push(value_us);
+            }
+            if result.verdict.outcome == CheckOutcome::Failed {
+                view.failed.entry(self.symptom(result)).or_default().push(value_us.unwrap_or(0));
             }
         }
-        excused.iter().for_each(|at| checks.excused.set(*at));
-        !excused.is_empty()
-    }
-}
-
-impl State {
-    /// Stores the failures of a round, also of a suspect one. Call this before the round counts as settled.
-    pub(super) fn store_failures(&mut self, checks: &CheckReport, fx: &mut Effects) {
-        if !self.has_level(FeatureLevel::SIX) {
-            return;
+        for times in view.measured.values_mut().chain(view.failed.values_mut()) {
+            times.sort_unstable();
         }
-        let evidence = Evidence::gather(self, checks);
-        let changes = self.queued().enumerate().filter_map(|(at, (node, member))| {
-            let (failure, _) = evidence.judge(at, member);
-            (failure != Failure::of(member)).then_some((*node, failure))
-        });
-        let changes = changes.collect();
-        self.set_failures(changes, fx);
+        view
     }
 
-    /// Lets the failures of all members count until they pass again.
-    pub(crate) fn accept_failures(&mut self, fx: &mut Effects) {
-        let changes = self.members.iter().filter_map(|(node, member)| {
-            let failure = Failure::of(member).filter(|failure| !failure.is_accepted)?;
-            Some((*node, Some(Failure { is_accepted: true, ..failure })))
-        });
-        let changes = changes.collect();
-        self.set_failures(changes, fx);
+    pub(super) fn symptom(&self, failed: CheckResult) -> Symptom {
+        if !failed.verdict.is_by_component() {
+            Symptom::NoReply
+        } else if self.value_us(failed).is_some() {
+            Symptom::Behind(failed.verdict.reason)
+        } else {
+            Symptom::WrongReply(failed.verdict.reason)
+        }
     }
 
-    fn set_failures(&mut self, changes: Vec<(NodeId, Option<Failure>)>, fx: &mut Effects) {
-        for (node, failure) in changes {
-            if let Some(member) = self.members.get_mut(&node)
-                && let Some(data) = &mut member.profile.service
+    /// `None` unless the value is a time.
+    fn value_us(&self, result: CheckResult) -> Option<i64> {
+        let unit_us = result.verdict.time_unit_us(self.reasons)?;
+        Some(result.verdict.value.saturating_mul(unit_us.cast_signed()))
+    }
+
+    /// The usual times of the supers after this round. A super without a passed check keeps its times.
+    pub(super) fn usual_times(&self) -> Vec<UsualTimes> {
+        let meta = &self.state.meta;
+        let mut all = Vec::new();
+        for seat in meta.seats.iter().map(|row| row.seat) {
+            let before = meta.usual_times.iter().flatten().find(|usual| usual.seat == seat).copied();
+            let columns = self.checks.seats.iter().find(|(other, _)| *other == seat);
+            let now = columns.and_then(|(_, columns)| self.medians(seat, columns));
+            if let Some(before) = before
+                && let Some(now) = now
             {
-                data.failure = failure;
-                fx.store_profile(node, member);
+                let value_us = follow(before.value_us, now.value_us, meta.settings.interval_ms);
+                let duration_us = follow(before.duration_us, now.duration_us, meta.settings.interval_ms);
+                all.push(UsualTimes { seat, value_us, duration_us });
+            } else {
+                all.extend(before.or(now));
             }
         }
+        all
     }
 
-    /// Whether a common cause excuses the failures of a member's service, as of the last settled round.
-    pub fn has_common_cause(&self, node: &NodeId) -> bool {
-        self.members.get(node).and_then(Failure::of).is_some_and(|failure| failure.is_excused(self, self.meta.settled))
+    fn medians(&self, seat: Seat, columns: &CheckColumns) -> Option<UsualTimes> {
+        let mut values = Vec::new();
+        let mut durations = Vec::new();
+        for result in columns.results().filter(|result| result.verdict.outcome == CheckOutcome::Passed) {
+            values.extend(self.value_us(result));
+            durations.push(result.duration_us.into());
+        }
+        let duration_us = median(&mut durations)?.unsigned_abs();
+        Some(UsualTimes { seat, value_us: median(&mut values).unwrap_or(0).unsigned_abs(), duration_us })
     }
+}
+
+/// Whether a member's results say something about the others.
+fn was_working(member: &Member) -> bool {
+    member.profile.service.as_deref().is_some_and(|data| data.failure.is_none_or(|failure| !failure.is_own))
+}
+
+fn has_passed_before(member: &Member) -> bool {
+    member.profile.service.as_deref().is_some_and(|data| data.listing.or(data.withdrawn).is_some())
+}
+
+/// The number of ascending `times` that have the sign of `failed`, and a size above `threshold`.
+fn count_beyond(times: &[i64], failed: i64, threshold: u64) -> usize {
+    let threshold = i64::try_from(threshold).unwrap_or(i64::MAX);
+    if failed < 0 {
+        times.partition_point(|time| *time < -threshold)
+    } else {
+        times.len() - times.partition_point(|time| *time <= threshold)
+    }
+}
+
+/// The lower median.
+fn median(times: &mut [i64]) -> Option<i64> {
+    let middle = times.len().checked_sub(1)? / 2;
+    Some(*times.select_nth_unstable(middle).1)
+}
+
+/// A usual time falls at once, and rises over about a week. So a stopped origin does not become usual while it matters.
+fn follow(usual_us: u64, now_us: u64, interval_ms: u64) -> u64 {
+    if now_us <= usual_us {
+        return now_us;
+    }
+    usual_us + (now_us - usual_us).div_ceil((MAX_EXCUSE_MS / interval_ms.max(1)).max(1))
 }

@@ -1,14 +1,12 @@
-//! The pool: the checked endpoints that may get traffic. See `protocol.md#checks`.
+//! The pool: the checked endpoints that get traffic. See `protocol.md#pool`.
 //!
-//! Doubt spares a strike, but it keeps no endpoint in the pool. So the pool has its own rule, in trusted and suspect
-//! rounds alike:
-//! - A member that is up is listed at an address where it passed.
-//! - It leaves if a super fails it and none passes it, or if it has not passed in the last [`PASS_ROUNDS`] rounds.
-//! - A member whose replies are wrong again and again must pass for longer each time before it returns. A check that
-//!   samples files would otherwise move a partial mirror in and out.
+//! Traffic goes to what serves best, whatever [blame](crate::round::blame) decides, in trusted and suspect rounds alike:
+//! 1. A member that passes is listed at the address where it passed, unless it has to [wait](super::damping).
+//! 2. A member that fails leaves at once, unless the failure has a [common cause](super::common_cause) and no other
+//!    member serves better.
+//! 3. A member without a result stays for [`PASS_ROUNDS`], and for as long as no other member works.
 //!
-//! If nobody passes, the likely cause is the supers, the origin or the check, and an empty pool would help no client. The
-//! last pool then stays, and is [old](State::old_pool).
+//! The pool is [old](State::old_pool) while it lists a member without a current pass.
 //!
 //! A round writes only the members whose place changes.
 
@@ -18,19 +16,15 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;
-use super::report::CheckReport;
-use super::result::{CheckOutcome, HostReason};
-use super::service::{Endpoint, ServiceData};
-use crate::members::{Member, Profile, QueueState, REMOVED_BY_SUPERS};
-use crate::round::Presence;
+use super::common_cause::Symptom;
+use super::damping::Damping;
+use super::finding::Finding;
+use super::service::Endpoint;
+use crate::members::{Absence, Member, QueueState};
 use crate::{Effects, FeatureLevel, Ip, NodeId, RoundId, RoundRecord, State};
 
 /// Unless the pool is old, each of its endpoints has passed in one of this many last rounds.
 pub const PASS_ROUNDS: u64 = 4;
-
-/// After this many rounds without a wrong reply, a member's earlier ones are forgotten. It is also the longest wait for a
-/// return to the pool.
-pub const STEADY_ROUNDS: u64 = 64;
 
 /// A member in the pool.
 #[derive(Clone, Debug)]
@@ -38,6 +32,8 @@ pub struct PoolEntry<'a> {
     pub node: &'a NodeId,
     pub member: &'a Member,
     pub endpoint: Endpoint,
+    /// Whether it is listed without a current pass.
+    pub is_old: bool,
 }
 
 /// A member's place in the pool.
@@ -46,39 +42,18 @@ pub struct Listing {
     /// The address at which its declared service passed; `None` for an approved endpoint.
     #[n(0)]
     pub ip: Option<Ip>,
-    /// The round of its last pass; `None` if that is the round of the pool's last [`Renewal`].
+    /// The last round before others worked and it had no result; `None` until then.
     #[n(1)]
     pub passed: Option<RoundId>,
+    /// Whether it has failed since its last pass, or the checks were interrupted since. False below feature level 7.
+    #[cbor(n(2), default, skip_if = "core::ops::Not::not")]
+    pub is_old: bool,
 }
 
-/// The recent wrong replies of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Relapses {
-    /// Number of times that it replied wrongly again after a pass.
-    #[n(0)]
-    pub count: u8,
-    /// The round of its first pass after the last wrong reply; `None` before that pass.
-    #[n(1)]
-    pub passing_since: Option<RoundId>,
-}
-
-impl Relapses {
-    /// The first round in which a pass lists the member again: its 1st, 4th, 16th or 64th without a wrong reply.
-    pub fn return_round(self) -> Option<RoundId> {
-        let rounds = 4_u64.saturating_pow(self.count.into()).min(STEADY_ROUNDS);
-        Some(self.passing_since?.plus(rounds - 1))
-    }
-
-    fn after(before: Option<Self>, finding: Finding, round: RoundId) -> Option<Self> {
-        let recent = before.filter(|last| last.passing_since.is_none_or(|since| round.since(since) < STEADY_ROUNDS));
-        match finding {
-            Finding::Passed(_) => recent.map(|last| Self { passing_since: last.passing_since.or(Some(round)), ..last }),
-            Finding::Failed { is_wrong_reply: true } => {
-                let count = recent.map_or(0, |last| last.count.saturating_add(last.passing_since.is_some().into()));
-                Some(Self { count, passing_since: None })
-            }
-            Finding::Failed { .. } | Finding::Gone | Finding::Inconclusive | Finding::Unknown => recent,
-        }
+impl Listing {
+    /// The place of a member that has just passed.
+    pub(crate) const fn current(ip: Option<Ip>) -> Self {
+        Self { ip, passed: None, is_old: false }
     }
 }
 
@@ -86,18 +61,18 @@ impl Relapses {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum OldCause {
-    /// Nobody passed, and most members of the pool failed.
+    /// Members are listed although they fail, because they do so together.
     #[n(0)]
     AllFailed,
-    /// Nobody passed, and most members of the pool have no result.
+    /// Members are listed that have had no result for a while, or since an outage of the supers.
     #[n(1)]
     Unchecked,
-    /// Nobody has passed since a restore.
+    /// The pool has not been current since a restore.
     #[n(2)]
     Restored,
 }
 
-/// The last round in which any member passed.
+/// The last round after which the pool was current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Renewal {
     #[n(0)]
@@ -108,94 +83,63 @@ pub struct Renewal {
     /// Why no renewal has followed; `None` until one is missed.
     #[n(2)]
     pub missed: Option<OldCause>,
+    /// Whether a restore, or a round in which nobody worked, has happened since anybody last worked. False below
+    /// feature level 7.
+    #[cbor(n(3), default, skip_if = "core::ops::Not::not")]
+    pub is_interrupted: bool,
 }
 
-/// A pool that stays because nobody passes.
+impl Renewal {
+    pub(crate) const fn new(round: RoundId, settled_ms: u64) -> Self {
+        Self { round, settled_ms, missed: None, is_interrupted: false }
+    }
+}
+
+/// A pool that lists members without a current pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldPool {
-    /// The last round in which a member passed.
+    /// The last round after which the pool was current.
     pub since: RoundId,
     /// When that round was settled, ms since 1970.
     pub since_ms: u64,
     pub cause: OldCause,
 }
 
-/// What a round shows about a member's place in the pool.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Finding {
-    /// With the address for its [`Listing`].
-    Passed(Option<Ip>),
-    /// A reply is wrong if the component has failed it.
-    Failed {
-        is_wrong_reply: bool,
-    },
-    /// It has left the queue, or is down in a trusted round without a failed check.
-    Gone,
-    /// Its own reply left a check without a result.
-    Inconclusive,
-    Unknown,
-}
-
-impl Finding {
-    /// The finding for the member at a position of the queue, whose presence is that of this round.
-    fn of(member: &Member, data: &ServiceData, checks: &CheckReport, at: usize, is_trusted: bool) -> Self {
-        let has_passed = checks.outcome(at) == CheckOutcome::Passed;
-        let is_present = match member.hot.presence {
-            Presence::Up => true,
-            Presence::Unknown => data.listing.is_some(),
-            Presence::Down => false,
-        };
-        // The round may have opened before the endpoint changed.
-        let is_same_endpoint = data.since < checks.base;
-        if has_passed
-            && is_present
-            // Any other change than a move of the listing ends the listing.
-            && (is_same_endpoint || data.listing.is_some())
-            && let Some(ip) = passed_address(&member.profile, checks, at, is_same_endpoint)
-        {
-            return Self::Passed(ip);
-        }
-        let verdicts = checks.by_seat(at).map(|(_, result)| result.verdict);
-        let mut failures = verdicts.filter(|verdict| verdict.outcome == CheckOutcome::Failed).peekable();
-        if failures.peek().is_some() && (is_same_endpoint || !has_passed) {
-            let is_judged = failures.any(|verdict| HostReason::from_code(verdict.reason).is_none());
-            Self::Failed { is_wrong_reply: is_judged && is_same_endpoint && !has_passed }
-        } else if is_trusted && member.hot.presence == Presence::Down {
-            Self::Gone
-        } else if checks.is_inconclusive(at) {
-            Self::Inconclusive
-        } else {
-            Self::Unknown
-        }
-    }
-}
-
-/// Of the addresses at which a member passed, the one for its [`Listing`]. IPv4 comes first, because every client reaches
-/// it, and then the address that is published already.
-fn passed_address(profile: &Profile, checks: &CheckReport, at: usize, is_same_endpoint: bool) -> Option<Option<Ip>> {
-    let is_confirmed = is_same_endpoint && checks.confirmed.get(at);
-    if profile.approved_endpoint().is_some() {
-        return is_confirmed.then_some(None);
-    }
-    let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
-    let others = passes.filter_map(|(seat, _)| checks.address_of(seat, at));
-    let all = is_confirmed.then(|| profile.service_ip()).into_iter().chain(others);
-    all.min_by_key(|ip| matches!(ip, Ip::V6(_))).map(Some)
-}
-
 impl Member {
     /// Whether it is in the queue and stays there, or only a restore or an outage has taken it out.
-    fn keeps_place(&self) -> bool {
+    pub(crate) fn keeps_place(&self) -> bool {
         match self.hot.queue_state {
             QueueState::Queued => true,
-            QueueState::Out | QueueState::Entering => self.hot.excused_absence_rounds == REMOVED_BY_SUPERS,
+            QueueState::Out | QueueState::Entering => self.hot.absence == Absence::RemovedBySupers,
             QueueState::Leaving | QueueState::Outdated | QueueState::OutOutdated => false,
         }
     }
+}
 
-    /// The rule of the pool below feature level 6.
-    fn has_trusted_pass(&self) -> bool {
-        self.hot.queue_state == QueueState::Queued && self.hot.trusted_up && self.profile.has_passed()
+/// What the members achieved in a round, with which each one is compared.
+#[derive(Default)]
+struct Field {
+    /// The members that passed and may serve: those that need not wait, and the others.
+    steady: usize,
+    waiting: usize,
+    has_pass: bool,
+    /// Whether a member passed, or is only behind together with the others.
+    has_content: bool,
+    /// Whether a member passed, or replied as most others did.
+    has_working: bool,
+    /// Whether any service sent a reply that the component could judge.
+    has_reply: bool,
+}
+
+impl Field {
+    /// Whether no member serves better than one that shares this failure.
+    const fn is_best(&self, symptom: Symptom) -> bool {
+        match symptom {
+            // The others are at most a little fresher, and could not carry all the traffic.
+            Symptom::Behind(_) => true,
+            Symptom::WrongReply(_) => !self.has_content,
+            Symptom::NoReply => !self.has_reply,
+        }
     }
 }
 
@@ -203,127 +147,165 @@ impl State {
     /// The listed members, in order of key. Left out are those that are suspended, leaving, or in maintenance now or in the
     /// next round. Empty while checks are off.
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
-        let eligible = self.members.iter().filter(|(_, member)| self.is_eligible(member));
-        let entries = eligible
-            .filter_map(|(node, member)| Some(PoolEntry { node, member, endpoint: member.profile.endpoint()? }));
-        // When an endpoint passes to another member, both can have a passed check for a round.
-        let mut listed = BTreeSet::new();
-        entries.filter(|entry| listed.insert((entry.endpoint.host.clone(), entry.endpoint.service.port))).collect()
+        let mut entries = Vec::new();
+        let mut addresses = BTreeSet::new();
+        let is_interrupted = self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
+        for (node, member) in self.members.iter().filter(|(_, member)| self.is_listed(member)) {
+            // When an endpoint passes to another member, both can have a passed check for a round.
+            if let Some(endpoint) = member.profile.endpoint()
+                && addresses.insert((endpoint.host.clone(), endpoint.service.port))
+            {
+                let is_old = is_interrupted || member.profile.listing().is_some_and(|listing| listing.is_old);
+                entries.push(PoolEntry { node, member, endpoint, is_old });
+            }
+        }
+        entries
     }
 
-    fn is_eligible(&self, member: &Member) -> bool {
-        let is_listed = if self.has_level(FeatureLevel::SIX) {
+    fn is_listed(&self, member: &Member) -> bool {
+        let has_place = if self.has_level(FeatureLevel::SIX) {
             member.keeps_place() && member.profile.listing().is_some()
         } else {
             member.has_trusted_pass()
         };
-        is_listed && self.check_mode() != CheckMode::Off && self.may_serve(member)
+        has_place && self.check_mode() != CheckMode::Off && self.may_serve(member)
     }
 
-    fn may_serve(&self, member: &Member) -> bool {
+    pub(crate) fn may_serve(&self, member: &Member) -> bool {
         member.hot.standing.is_paid() && member.retirement().is_none() && !self.expects_maintenance(member, 1)
     }
 
-    /// Since when and why the pool is old; `None` if a member passed in the last round, or the pool is empty.
+    /// Since when and why the pool is old; `None` if it is current or empty.
     pub fn old_pool(&self) -> Option<OldPool> {
-        let Renewal { round, settled_ms, missed } = self.meta.pool_renewal?;
-        let old = OldPool { since: round, since_ms: settled_ms, cause: missed? };
-        self.members.values().any(|member| self.is_eligible(member)).then_some(old)
+        let renewal = self.meta.pool_renewal?;
+        let cause = renewal.missed?;
+        if !self.members.values().any(|member| self.is_listed(member)) {
+            return None;
+        }
+        Some(OldPool { since: renewal.round, since_ms: renewal.settled_ms, cause })
     }
 
-    /// Applies the checks of a round. Call this before the queue changes.
-    pub(super) fn renew_pool(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
-        let (round, is_trusted) = (record.round, !record.guard_result.is_suspect());
-        let findings = self.findings(checks, is_trusted);
-        let is_steady = |relapses: Option<Relapses>| {
-            relapses.is_none_or(|relapses| relapses.return_round().is_some_and(|from| from <= round))
-        };
-        let (settled, renewed) = (self.meta.settled, self.meta.pool_renewal.map_or(round, |renewal| renewal.round));
-        let without_pass = |listing: Listing| {
-            let passed = listing.passed.unwrap_or(renewed);
-            (round.since(passed) < PASS_ROUNDS).then_some(Listing { passed: Some(passed), ..listing })
-        };
-        let (mut has_pass, mut keeps_steady, mut listed, mut failed) = (false, false, 0_usize, 0_usize);
-        for (member, finding) in self.members.values().zip(&findings) {
-            let Some(data) = member.profile.service.as_deref() else { continue };
-            let passes = matches!(finding, Finding::Passed(_));
-            let stays = passes || *finding == Finding::Unknown && data.listing.and_then(without_pass).is_some();
-            has_pass |= passes;
-            keeps_steady = keeps_steady
-                || stays && is_steady(Relapses::after(data.relapses, *finding, round)) && self.may_serve(member);
-            if data.listing.is_some() {
-                listed += 1;
-                failed += usize::from(matches!(finding, Finding::Failed { .. }));
-            }
-        }
-        let all_fail = !has_pass && 2 * failed > listed;
+    /// The first round in which a member that passes again can return to the pool; `None` if it need not wait.
+    pub fn pool_return_round(&self, member: &Member) -> Option<RoundId> {
+        let damping = member.profile.service.as_deref()?.damping.filter(|damping| !damping.is_failing)?;
+        Some(damping.return_round(&self.meta.settings)).filter(|round| *round > self.meta.settled)
+    }
+
+    /// Applies the findings of a round, of which there is one for each member, in the queue or not. `is_after_outage`:
+    /// whether the supers had an outage during the round. Call this before the queue changes.
+    pub(super) fn renew_pool(
+        &mut self,
+        findings: &[Finding],
+        record: &RoundRecord,
+        is_after_outage: bool,
+        fx: &mut Effects,
+    ) {
+        let round = record.round;
+        let field = self.field(findings, round);
+        let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
+        let mut lists_failure = false;
+        let mut lists_old = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let relapses = if has_pass { Relapses::after(data.relapses, finding, round) } else { data.relapses };
-            let is_struck = is_trusted && member.hot.presence == Presence::Down;
-            let listing = match finding {
-                // An unsteady member is better than an empty pool.
-                Finding::Passed(ip) => (is_steady(relapses) || !keeps_steady).then_some(Listing { ip, passed: None }),
-                Finding::Failed { .. } => data.listing.filter(|_| all_fail && !is_struck),
-                Finding::Inconclusive | Finding::Unknown if !has_pass => data.listing,
-                Finding::Inconclusive | Finding::Gone => None,
-                Finding::Unknown => data.listing.and_then(without_pass),
+            let damping = finding.damping(data.damping, round);
+            let is_steady = Damping::is_steady(damping, &self.meta.settings, round);
+            let last_place = match finding {
+                Finding::Passed(ip) => Some(Listing::current(*ip)),
+                Finding::Shared(_)
+                | Finding::CatchingUp
+                | Finding::Failed { .. }
+                | Finding::Gone
+                | Finding::NoResult => data.listing.or(data.withdrawn),
             };
-            if (data.listing, data.relapses) != (listing, relapses) {
-                member.profile.set_listing(settled, listing, relapses);
+            let listing = match finding {
+                // A few steady members must not get the traffic of many.
+                Finding::Passed(_) if is_steady || field.steady < field.waiting => last_place,
+                // It may have left in the first round of the failure, when most others still passed.
+                Finding::Shared(symptom) if field.is_best(*symptom) && (is_steady || data.listing.is_some()) => {
+                    last_place.map(|place| Listing { is_old: true, ..Listing::current(place.ip) })
+                }
+                Finding::NoResult if field.has_working => {
+                    data.listing.and_then(|listing| without_result(listing, round, is_interrupted))
+                }
+                Finding::NoResult => data.listing,
+                Finding::Passed(_)
+                | Finding::Shared(_)
+                | Finding::CatchingUp
+                | Finding::Failed { .. }
+                | Finding::Gone => None,
+            };
+            let withdrawn = if listing.is_some() { None } else { last_place.map(|place| Listing::current(place.ip)) };
+            if let Some(listing) = listing {
+                lists_failure |= matches!(finding, Finding::Shared(_));
+                lists_old |= listing.is_old;
+            }
+            if (data.listing, data.withdrawn, data.damping) != (listing, withdrawn, damping) {
+                member.profile.move_listing(self.meta.settled, |data| {
+                    data.listing = listing;
+                    data.withdrawn = withdrawn;
+                    data.damping = damping;
+                });
                 fx.store_profile(*node, member);
             }
         }
-        if has_pass {
-            self.meta.pool_renewal = Some(Renewal { round, settled_ms: record.now_ms, missed: None });
+        if field.has_pass && !lists_old {
+            self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
-            renewal.missed = Some(match renewal.missed {
-                Some(OldCause::Restored) => OldCause::Restored,
-                _ if all_fail => OldCause::AllFailed,
-                _ => OldCause::Unchecked,
-            });
-        }
-    }
-
-    /// The finding for each member, in the queue or not.
-    fn findings(&self, checks: &CheckReport, is_trusted: bool) -> Vec<Finding> {
-        let mut positions = 0_usize..;
-        let finding = |member: &Member| {
-            let at = member.hot.queue_state.is_queued().then(|| positions.next()).flatten();
-            match (member.profile.service.as_deref().filter(|_| member.keeps_place()), at) {
-                (Some(data), Some(at)) => Finding::of(member, data, checks, at, is_trusted),
-                (Some(_), None) => Finding::Unknown,
-                (None, _) => Finding::Gone,
+            renewal.is_interrupted = !field.has_working;
+            if renewal.missed != Some(OldCause::Restored) {
+                renewal.missed = Some(if lists_failure { OldCause::AllFailed } else { OldCause::Unchecked });
             }
-        };
-        self.members.values().map(finding).collect()
+        }
     }
 
-    /// Carries the pool over when the feature level has risen from `from` to 6.
-    pub(crate) fn start_listings(&mut self, from: FeatureLevel, fx: &mut Effects) {
-        if from >= FeatureLevel::SIX || !self.has_level(FeatureLevel::SIX) {
-            return;
+    fn field(&self, findings: &[Finding], round: RoundId) -> Field {
+        let mut field = Field::default();
+        for (member, finding) in self.members.values().zip(findings) {
+            let Some(data) = member.profile.service.as_deref() else { continue };
+            let passes = matches!(finding, Finding::Passed(_));
+            field.has_pass |= passes;
+            field.has_content |= passes || matches!(finding, Finding::Shared(Symptom::Behind(_)));
+            field.has_working |= passes || matches!(finding, Finding::Shared(symptom) if *symptom != Symptom::NoReply);
+            field.has_reply |= finding.has_reply();
+            if !passes || !self.may_serve(member) {
+                continue;
+            }
+            if Damping::is_steady(finding.damping(data.damping, round), &self.meta.settings, round) {
+                field.steady += 1;
+            } else {
+                field.waiting += 1;
+            }
         }
-        let (round, settled_ms) = (self.meta.settled, self.meta.settled_ms);
-        for (node, member) in self.members.iter_mut().filter(|(_, member)| member.has_trusted_pass()) {
-            let ip = member.profile.approved_endpoint().is_none().then_some(member.profile.ip);
-            member.profile.set_listing(round, Some(Listing { ip, passed: None }), None);
-            fx.store_profile(*node, member);
-            self.meta.pool_renewal = Some(Renewal { round, settled_ms, missed: None });
-        }
+        field
     }
 
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
-        let settled = self.meta.settled;
+        let is_newest_rule = self.has_level(FeatureLevel::SEVEN);
         for (node, member) in self.members.iter_mut() {
-            if member.profile.listing().is_some() && !member.keeps_place() {
-                member.profile.set_listing(settled, None, None);
-                fx.store_profile(*node, member);
+            if member.profile.listing().is_none() || member.keeps_place() {
+                continue;
             }
+            if is_newest_rule {
+                member.profile.move_listing(self.meta.settled, |data| data.listing = None);
+            } else {
+                member.profile.set_listing(self.meta.settled, None, None);
+            }
+            fx.store_profile(*node, member);
         }
         if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.missed = Some(OldCause::Restored);
+            renewal.is_interrupted = is_newest_rule;
         }
     }
+}
+
+/// The place of a listed member that has no result in a round in which others work.
+fn without_result(listing: Listing, round: RoundId, is_interrupted: bool) -> Option<Listing> {
+    // After an interruption, members reconnect over several rounds, and the first one must not get all the traffic.
+    let passed = listing.passed.unwrap_or(RoundId(round.0.saturating_sub(1)));
+    if round.since(passed) >= PASS_ROUNDS {
+        return None;
+    }
+    Some(Listing { ip: listing.ip, passed: Some(passed), is_old: listing.is_old || is_interrupted })
 }

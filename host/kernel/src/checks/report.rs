@@ -1,16 +1,7 @@
 //! The results of checks in partial reports, and their merge. See `protocol.md#checks`.
 //!
-//! The first condition that holds decides a member's result:
-//! 1. It passed the check of a super: passed.
-//! 2. A super's check is void or unknown, or no super checked it: unknown.
-//! 3. Otherwise: failed.
-//!
-//! An outage of all services makes its rounds suspect, but it begins and ends within a round, where it hits only a few
-//! members. So an enforced failure is *excused* if no super [confirms](super::walk) it. The member's presence is then
-//! unknown: it gets no strike, but it is not up either, and it leaves the pool.
-//!
-//! A failure is also excused if no super tried the address family in which the service was last listed. A machine with
-//! two families does not choose which supers it reaches: the one that it reached by IPv4 may be down.
+//! A member has passed if it passed at any super, and otherwise has failed if it failed at any. Whether a failure gives
+//! a strike is a matter of [blame](crate::round::blame).
 //!
 //! [`audit`](crate::replay::audit) repeats the merge of old rounds, so a change of its results needs a new feature level.
 
@@ -21,17 +12,12 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;
-use super::common_cause::MAX_EXCUSE_MS;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use super::service::ServiceData;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::merge::bit;
-use crate::round::{Bits, Indexed, PartialReport, Presence, Report, fact, rtt_code, rtt_us};
-use crate::{Digest, FeatureLevel, Ip, NodeId, RoundId, Seat, State};
-
-/// Most trusted rounds in which a member's failures are excused until it passes again: those at both ends of an outage.
-pub const EXCUSED_ROUNDS: u8 = 2;
+use crate::round::{Bits, Indexed, PartialReport, rtt_code, rtt_us};
+use crate::{Digest, FeatureLevel, Ip, NodeId, RoundId, Seat, State, legacy};
 
 /// The code in [`CheckColumns`] for a member that the super did not check, because it had no stream there.
 const UNCHECKED: u8 = 3;
@@ -135,7 +121,7 @@ pub struct PartialChecks {
     /// The component's first fault.
     #[n(3)]
     pub fault: Option<Fault>,
-    /// Positions of the members whose failure the checks next to it do not confirm, ascending.
+    /// Positions of the members whose failure may be part of an outage, ascending. Empty from feature level 7 on.
     #[n(4)]
     pub unconfirmed: Vec<u32>,
 }
@@ -171,9 +157,12 @@ pub struct CheckReport {
     /// with crafted replies.
     #[n(5)]
     pub fault: Option<Fault>,
-    /// Members whose failure does not count. None in a suspect round, and none unless checks are enforced.
+    /// Members whose failure has an excuse of its own. None unless checks are enforced.
     #[n(6)]
     pub excused: Bits,
+    /// The feature level of the merge from 7 on, and 0 below that.
+    #[n(7)]
+    pub level: FeatureLevel,
 }
 
 /// The numbers of members by their merged outcome in one round.
@@ -210,7 +199,8 @@ impl CheckReport {
         to_base: impl Fn(usize) -> Option<usize>,
     ) -> Option<Self> {
         let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
-        let (len, policy) = (state.queue.len(), state.slot(Slot::Check).row.active);
+        let len = state.queue.len();
+        let policy = state.slot(Slot::Check).row.active;
         let mut report = Self {
             mode,
             policy,
@@ -219,6 +209,7 @@ impl CheckReport {
             confirmed: Bits::zeros(len),
             fault: None,
             excused: Bits::zeros(len),
+            level: if state.has_level(FeatureLevel::SEVEN) { state.meta.level } else { FeatureLevel(0) },
         };
         for (seat, checks) in partials.iter().filter_map(|partial| Some((partial.seat, partial.checks.as_ref()?))) {
             let is_current = Some(checks.policy) == policy;
@@ -230,7 +221,9 @@ impl CheckReport {
                     }
                 }
             }
-            columns.addresses.take_if(|_| !is_current || !state.has_level(FeatureLevel::SIX));
+            if !is_current || !state.has_level(FeatureLevel::SIX) {
+                columns.addresses = None;
+            }
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
             let has_passed = |at| columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Passed);
@@ -247,7 +240,8 @@ impl CheckReport {
     }
 
     fn is_mostly_faults(&self) -> bool {
-        let (mut faults, mut judged) = (0_usize, 0_usize);
+        let mut faults = 0_usize;
+        let mut judged = 0_usize;
         for result in self.seats.iter().flat_map(|(_, columns)| columns.results()) {
             match HostReason::from_code(result.verdict.reason) {
                 Some(HostReason::Fault) => faults += 1,
@@ -256,15 +250,6 @@ impl CheckReport {
             }
         }
         faults > judged
-    }
-
-    /// Whether the member's own reply has left a check without a result. A member can cause that, so it leaves the
-    /// pool at once.
-    pub(crate) fn is_inconclusive(&self, at: usize) -> bool {
-        self.by_seat(at).any(|(_, CheckResult { verdict, .. })| match HostReason::from_code(verdict.reason) {
-            Some(reason) => reason == HostReason::Fault && self.fault.is_none(),
-            None => verdict.outcome == CheckOutcome::Unknown,
-        })
     }
 
     pub(crate) fn is_well_formed(&self, len: usize) -> bool {
@@ -276,6 +261,11 @@ impl CheckReport {
     /// The result of each super that checked the member at a position.
     pub fn by_seat(&self, at: usize) -> impl Iterator<Item = (Seat, CheckResult)> {
         self.seats.iter().filter_map(move |(seat, columns)| Some((*seat, columns.get(at)?)))
+    }
+
+    /// The results of the supers at which the member at a position failed.
+    pub fn failures(&self, at: usize) -> impl Iterator<Item = (Seat, CheckResult)> {
+        self.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Failed)
     }
 
     /// The result of the super on a seat for the member at a position.
@@ -293,17 +283,6 @@ impl CheckReport {
         self.seats.iter().filter_map(move |(seat, columns)| Some((*seat, columns.address(at)?)))
     }
 
-    /// Whether the member at a position was checked only in another address family than that of its last listing.
-    fn misses_listed_family(&self, at: usize, data: &ServiceData, state: &State) -> bool {
-        let is_recent = |(_, left): &(Ip, RoundId)| {
-            state.meta.settled.since(*left).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
-        };
-        let former = data.former_listing.filter(is_recent).map(|(ip, _)| ip);
-        let Some(listed) = data.listing.map_or(former, |listing| listing.ip) else { return false };
-        let is_other = |tried: Ip| matches!(tried, Ip::V6(_)) != matches!(listed, Ip::V6(_));
-        data.approved.is_none() && self.by_seat(at).all(|(seat, _)| self.address_of(seat, at).is_some_and(is_other))
-    }
-
     /// One bit for each seat whose check of the member at a position has this outcome, and is not excused.
     pub(crate) fn seats_with(&self, outcome: CheckOutcome, at: usize) -> u8 {
         let seats = self.by_seat(at).filter(|(_, result)| result.verdict.outcome == outcome && !self.excused.get(at));
@@ -312,7 +291,11 @@ impl CheckReport {
 
     /// The merged outcome for the member at a position.
     pub fn outcome(&self, at: usize) -> CheckOutcome {
-        CheckOutcome::merge(self.by_seat(at).map(|(_, result)| result.verdict.outcome))
+        let outcomes = self.by_seat(at).map(|(_, result)| result.verdict.outcome);
+        if self.level < FeatureLevel::SEVEN {
+            return legacy::results::merge_outcomes(outcomes);
+        }
+        CheckOutcome::merge(outcomes)
     }
 
     pub fn counts(&self) -> CheckCounts {
@@ -346,36 +329,5 @@ impl CheckReport {
         });
         let seats = self.seats.iter().map(|(seat, columns)| (*seat, columns.select(len, &source))).collect();
         Self { seats, confirmed, excused, fault: self.fault.clone(), ..*self }
-    }
-}
-
-impl Report {
-    /// Excuses the failures of a trusted round that no super confirms, or that miss the listed address family. The
-    /// arguments are those of [`CheckReport::merge`]. Returns whether there are any.
-    pub(crate) fn excuse_failures(
-        &mut self,
-        state: &State,
-        partials: &[&PartialReport],
-        to_base: impl Fn(usize) -> Option<usize>,
-    ) -> bool {
-        let Some(checks) = self.checks.as_deref_mut().filter(|_| !self.guard_result.is_suspect()) else { return false };
-        let members = state.queued().zip(self.presence.iter_mut().zip(&mut self.facts)).enumerate();
-        for (at, ((_, member), (presence, facts))) in
-            members.filter(|(_, (_, (_, facts)))| **facts & fact::FAILED_CHECK != 0)
-        {
-            let confirms = |partial: &&PartialReport| {
-                let (Some(checks), Some(at)) = (&partial.checks, to_base(at)) else { return false };
-                checks.columns.get(at).is_some() && checks.unconfirmed.binary_search(&(at as u32)).is_err()
-            };
-            // The end of an outage also hits members that have recovered during it, unseen and without excuses left.
-            let data = member.profile.service.as_ref();
-            let has_excuse = data.is_some_and(|data| data.failed_rounds < EXCUSED_ROUNDS || state.meta.suspect);
-            let misses_family = data.is_some_and(|data| checks.misses_listed_family(at, data, state));
-            if misses_family || has_excuse && !partials.iter().any(confirms) {
-                (*presence, *facts) = (Presence::Unknown.code(), *facts & !fact::FAILED_CHECK);
-                checks.excused.set(at);
-            }
-        }
-        checks.excused.count() > 0
     }
 }

@@ -5,7 +5,6 @@ use alloc::string::{String, ToString};
 
 use minicbor::{Decode, Encode};
 
-use crate::FeatureLevel;
 use crate::policies::decide::presence;
 use crate::round::Presence;
 
@@ -47,8 +46,8 @@ impl CheckOutcome {
     /// The outcome for a member from those of the supers that checked it.
     pub fn merge(outcomes: impl IntoIterator<Item = Self>) -> Self {
         let priority = |outcome: &Self| match outcome {
-            Self::Failed => 0,
-            Self::Unknown => 1,
+            Self::Unknown => 0,
+            Self::Failed => 1,
             Self::Passed => 2,
         };
         outcomes.into_iter().max_by_key(priority).unwrap_or_default()
@@ -89,33 +88,13 @@ impl Verdict {
             .replace("{micros}", &duration(value))
     }
 
-    /// The verdict with a reason that all supers of a feature level know. They would take a newer one for the
-    /// component's, and merge differently.
-    pub(super) fn at_level(self, level: FeatureLevel) -> Self {
-        use HostReason::*;
-        let Some(reason) = HostReason::from_code(self.reason).filter(|_| level < FeatureLevel::SIX) else {
-            return self;
-        };
-        let earlier: [(&[HostReason], HostReason); 4] = [
-            (&[HeadersTooLong], NotHttp),
-            (&[NoSuchName], Unresolved),
-            (&[TlsUnsupported], Tls),
-            (
-                &[
-                    CertificateAlgorithm,
-                    CertificatePurpose,
-                    CertificateNoNames,
-                    CertificateInvalid,
-                    CertificateSignature,
-                ],
-                CertificateUntrusted,
-            ),
-        ];
-        earlier.into_iter().find(|(newer, _)| newer.contains(&reason)).map_or(self, |(_, known)| known.into())
+    /// Whether the component has judged a reply. Otherwise the host has ended the check.
+    pub fn is_by_component(&self) -> bool {
+        HostReason::from_code(self.reason).is_none()
     }
 
     /// The unit of the value in µs, if the component declares it as a time with the placeholder in its reason.
-    pub(super) fn time_unit_us(&self, reasons: &[String]) -> Option<u64> {
+    pub(crate) fn time_unit_us(&self, reasons: &[String]) -> Option<u64> {
         let template = reasons.get(usize::from(self.reason).checked_sub(1)?)?;
         let units = [("{seconds}", 1_000_000), ("{micros}", 1)];
         units.into_iter().find(|(placeholder, _)| template.contains(placeholder)).map(|(_, unit_us)| unit_us)
@@ -271,15 +250,6 @@ mod tests {
     fn every_reason_of_the_host_has_its_own_code() {
         for reason in HostReason::ALL {
             assert_eq!(HostReason::from_code(reason.code()), Some(*reason));
-        }
-    }
-
-    #[test]
-    fn reasons_of_level_6_are_not_reported_below_it() {
-        for code in 2013..=2020 {
-            let verdict = Verdict::from(HostReason::from_code(code).unwrap());
-            assert_eq!(verdict.at_level(FeatureLevel::SIX), verdict);
-            assert!(matches!(verdict.at_level(FeatureLevel::FIVE).reason, 2001..=2012 | 2103), "{code}");
         }
     }
 }

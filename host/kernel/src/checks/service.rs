@@ -7,10 +7,12 @@ use core::net::{IpAddr, SocketAddr};
 
 use minicbor::{Decode, Encode};
 
-use super::pool::{Listing, Relapses};
+use super::damping::Damping;
+use super::failure::Failure;
+use super::pool::Listing;
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State};
+use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
 
 /// Longest path prefix, bytes.
 pub const PATH_BYTES: usize = 128;
@@ -199,25 +201,47 @@ pub struct ServiceData {
     /// The last settled round when the endpoint last changed.
     #[n(2)]
     pub since: RoundId,
-    /// Whether this endpoint passed its last check that had a result in a trusted round; `None` before the first, and
-    /// after a reply that permitted no judgement. From feature level 6 on, the pool does not depend on it.
-    #[n(3)]
-    pub has_passed: Option<bool>,
-    /// Number of trusted rounds in which it has failed since it last passed, up to the number that can be
-    /// [excused](super::report::EXCUSED_ROUNDS). A failure that counts uses up all of them.
+    /// Its failed checks since it last passed.
+    #[n(9)]
+    pub failure: Option<Failure>,
+    /// Number of failures that [patience](super::failure::PATIENCE_ROUNDS) has excused since it last passed steadily.
     #[n(4)]
-    pub failed_rounds: u8,
-    /// `None` if it has passed since, and below feature level 6.
-    #[n(5)]
-    pub failure: Option<super::common_cause::Failure>,
-    /// Its place in the pool. Always `None` below feature level 6, as are the next fields.
+    pub patience_used: u8,
+    /// Its place in the pool.
     #[n(6)]
     pub listing: Option<Listing>,
+    /// While it has no place: the one at which this endpoint passed last.
+    #[n(10)]
+    pub withdrawn: Option<Listing>,
+    #[n(11)]
+    pub damping: Option<Damping>,
+    // The remaining fields are `None` from feature level 7 on.
+    #[n(3)]
+    pub(crate) has_passed: Option<bool>,
+    #[n(5)]
+    pub(crate) legacy_failure: Option<legacy::common_cause::Failure>,
     #[n(7)]
-    pub relapses: Option<Relapses>,
-    /// The address at which its declared service was listed, and the last settled round when it left the pool.
+    pub(crate) relapses: Option<legacy::pool::Relapses>,
     #[n(8)]
-    pub former_listing: Option<(Ip, RoundId)>,
+    pub(crate) former_listing: Option<(Ip, RoundId)>,
+}
+
+impl ServiceData {
+    /// The same service, as if it had never been checked.
+    pub(super) fn without_results(&self) -> Self {
+        Self { declared: self.declared.clone(), approved: self.approved.clone(), since: self.since, ..Self::default() }
+    }
+
+    /// Whether it passed its last check that had a result; `None` before the first.
+    pub(crate) fn last_result(&self) -> Option<bool> {
+        if self.has_passed.is_some() {
+            return self.has_passed;
+        }
+        if self.failure.is_some() {
+            return Some(false);
+        }
+        self.listing.or(self.withdrawn).map(|_| true)
+    }
 }
 
 impl Profile {
@@ -229,7 +253,7 @@ impl Profile {
     }
 
     /// The address of the declared service: that at which it is listed, or else that of the last hello.
-    pub(super) fn service_ip(&self) -> Ip {
+    pub(crate) fn service_ip(&self) -> Ip {
         self.listing().and_then(|listing| listing.ip).unwrap_or(self.ip)
     }
 
@@ -238,22 +262,13 @@ impl Profile {
         self.endpoint().is_some_and(|endpoint| endpoint.host == Host::Ip(ip))
     }
 
-    pub(super) fn listing(&self) -> Option<Listing> {
+    pub(crate) fn listing(&self) -> Option<Listing> {
         self.service.as_deref()?.listing
-    }
-
-    /// The first round in which a pass can list it again after wrong replies; `None` if it has not passed since, or had none.
-    pub fn pool_return_round(&self) -> Option<RoundId> {
-        self.service.as_deref()?.relapses?.return_round()
     }
 
     /// The service of its last hello.
     pub fn declared_service(&self) -> Option<&Service> {
         self.service.as_deref()?.declared.as_ref()
-    }
-
-    pub(crate) fn has_passed(&self) -> bool {
-        self.service.as_ref().is_some_and(|data| data.has_passed == Some(true))
     }
 
     /// The endpoint that an operator approved.
@@ -270,17 +285,18 @@ impl Profile {
         if self.endpoint() != before
             && let Some(data) = &mut self.service
         {
-            (data.since, data.has_passed, data.listing) = (settled, None, None);
+            data.since = settled;
+            data.listing = None;
+            data.withdrawn = None;
+            data.has_passed = None;
         }
     }
 
     /// Changes its place in the pool. That may move the endpoint, to an address that the open rounds do not expect.
-    pub(super) fn set_listing(&mut self, settled: RoundId, listing: Option<Listing>, relapses: Option<Relapses>) {
+    pub(crate) fn move_listing(&mut self, settled: RoundId, change: impl FnOnce(&mut ServiceData)) {
         let before = self.endpoint();
         if let Some(data) = &mut self.service {
-            let ended = data.listing.and_then(|listing| Some((listing.ip?, settled)));
-            data.former_listing = ended.or(data.former_listing).filter(|_| listing.is_none());
-            (data.listing, data.relapses) = (listing, relapses);
+            change(data);
         }
         if self.endpoint() != before
             && let Some(data) = &mut self.service
@@ -309,7 +325,8 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         endpoint.map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
-        let (settled, no_member) = (self.meta.settled, self.no_member(node));
+        let settled = self.meta.settled;
+        let no_member = self.no_member(node);
         let member = self.members.get_mut(node).ok_or(no_member)?;
         let before = member.profile.approved_endpoint();
         if before == endpoint {

@@ -3,15 +3,20 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::report::{CheckReport, CheckedRound, EXCUSED_ROUNDS};
+use super::common_cause::Evidence;
+use super::damping::Damping;
+use super::finding::Finding;
+use super::report::{CheckReport, CheckedRound};
 use super::result::CheckOutcome;
-use super::service::ServiceData;
+use crate::members::goodbye::Outage;
 use crate::policies::decide::{Fault, Slot};
+use crate::round::blame::ExcuseKind;
+use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
 use crate::{ClusterEvent, Effects, FeatureLevel, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
-    /// Call this before the queue changes.
+    /// Call this before the seats and the queue change.
     pub(crate) fn note_checks(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
         let Some(checks) = report.checks.as_deref() else { return };
         let is_suspect = report.guard_result.is_suspect();
@@ -28,18 +33,74 @@ impl State {
             called: checks.policy.is_some() && !checks.seats.is_empty(),
             fuel: 0,
         });
-        self.store_failures(checks, fx);
         self.store_answers(report, fx);
-        if !is_suspect {
-            self.store_results(checks, fx);
-        }
-        if self.has_level(FeatureLevel::SIX) {
-            self.renew_pool(checks, record, fx);
+        if self.has_level(FeatureLevel::SEVEN) {
+            self.store_checks(report, checks, record, fx);
+        } else {
+            self.store_legacy_checks(checks, record, fx);
         }
         if fx.mode == Mode::Stored {
-            let (round, queue) = (report.round, self.queue.clone());
-            let checked = CheckedRound { round, queue, is_suspect, checks: checks.clone() };
+            let queue = self.queue.clone();
+            let checked = CheckedRound { round: report.round, queue, is_suspect, checks: checks.clone() };
             fx.events.push(ClusterEvent::Checked(Arc::new(checked)));
+        }
+    }
+
+    /// Updates the pool, and what later rounds need to know about each service.
+    fn store_checks(&mut self, report: &Report, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
+        let evidence = Evidence::gather(self, checks);
+        let mut findings = Vec::with_capacity(self.members.len());
+        let mut failures = Vec::with_capacity(self.queue.len());
+        for member in self.members.values() {
+            let mut finding = Finding::NoResult;
+            if member.hot.queue_state.is_queued() {
+                let at = failures.len();
+                finding = Finding::of(report, &evidence, at, member);
+                failures.push(evidence.failure(at, member));
+            }
+            findings.push(if member.keeps_place() { finding } else { Finding::Gone });
+        }
+        let usual_times = evidence.usual_times();
+        self.meta.usual_times = Some(usual_times).filter(|times| !times.is_empty());
+        self.renew_pool(&findings, record, Outage::of(report, &self.meta).is_some(), fx);
+
+        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
+        for (at, ((node, member), failure)) in queued.zip(failures).enumerate() {
+            let Some(data) = member.profile.service.as_deref() else { continue };
+            let mut patience_used = data.patience_used;
+            if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
+                patience_used = patience_used.saturating_add(1);
+            }
+            if checks.outcome(at) == CheckOutcome::Passed {
+                let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+                member.hot.passed_by = passes.fold(0, |seats, (seat, _)| seats | bit(seat));
+                // A service that passes only now and then would otherwise never get a strike.
+                if Damping::is_steady(data.damping, &self.meta.settings, report.round) {
+                    patience_used = 0;
+                }
+            }
+            if (data.failure, data.patience_used) != (failure, patience_used)
+                && let Some(data) = &mut member.profile.service
+            {
+                data.failure = failure;
+                data.patience_used = patience_used;
+                fx.store_profile(*node, member);
+            }
+        }
+    }
+
+    /// Lets the failures of all members count until they pass again.
+    pub(crate) fn accept_failures(&mut self, fx: &mut Effects) {
+        self.accept_legacy_failures(fx);
+        for (node, member) in self.members.iter_mut() {
+            let failure = member.profile.service.as_deref().and_then(|data| data.failure);
+            if failure.is_some_and(|failure| !failure.is_accepted)
+                && let Some(failure) = member.profile.service.as_mut().and_then(|data| data.failure.as_mut())
+            {
+                failure.is_accepted = true;
+                failure.is_own = true;
+                fx.store_profile(*node, member);
+            }
         }
     }
 
@@ -49,48 +110,34 @@ impl State {
         for ((node, member), answered) in queued.zip(&report.answered) {
             let lacks_service = *answered != 0 && member.hot.presence != Presence::Up;
             if lacks_service != member.profile.without_service_since.is_some() {
-                member.profile.without_service_since = lacks_service.then_some(report.round);
+                member.profile.without_service_since = if lacks_service { Some(report.round) } else { None };
                 fx.store_profile(*node, member);
             }
         }
     }
 
-    fn store_results(&mut self, checks: &CheckReport, fx: &mut Effects) {
-        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
-        for (at, (node, member)) in queued.enumerate() {
-            let Some(data) = member.profile.service.as_deref() else { continue };
-            let (has_passed, failed_rounds) = match checks.outcome(at) {
-                CheckOutcome::Unknown if checks.is_inconclusive(at) => (None, data.failed_rounds),
-                CheckOutcome::Unknown => continue,
-                CheckOutcome::Passed => (Some(checks.confirmed.get(at)), 0),
-                CheckOutcome::Failed if checks.excused.get(at) => (Some(false), data.failed_rounds.saturating_add(1)),
-                CheckOutcome::Failed => (Some(false), EXCUSED_ROUNDS),
-            };
-            let has_passed = if data.since < checks.base { has_passed } else { data.has_passed };
-            if (data.has_passed, data.failed_rounds) != (has_passed, failed_rounds) {
-                let change = |_: &mut _, data: &mut ServiceData| {
-                    (data.has_passed, data.failed_rounds) = (has_passed, failed_rounds)
-                };
-                member.profile.change_service(checks.base, change);
-                fx.store_profile(*node, member);
-            }
+    /// Forgets what passed at some seats, because other supers can get them. `seats` has one bit for each.
+    pub(crate) fn forget_passes(&mut self, seats: u8, fx: &mut Effects) {
+        for member in self.members.values_mut().filter(|member| member.hot.passed_by & seats != 0) {
+            member.hot.passed_by &= !seats;
+            fx.store_hot(member.profile.number);
         }
+        let mut usual_times = self.meta.usual_times.take().unwrap_or_default();
+        usual_times.retain(|usual| !usual.seat.is_in(seats));
+        self.meta.usual_times = Some(usual_times).filter(|times| !times.is_empty());
     }
 
     /// Forgets all results when checks are turned off, so that old results never return to the pool.
     pub(crate) fn forget_checks(&mut self, fx: &mut Effects) {
-        let settled = self.meta.settled;
         self.meta.pool_renewal = None;
-        let has_result = |data: &ServiceData| {
-            data.has_passed.is_some() || data.listing.is_some() || data.relapses.is_some() || data.failure.is_some()
-        };
+        self.forget_passes(u8::MAX, fx);
+        if !self.has_level(FeatureLevel::SEVEN) {
+            return self.forget_legacy_checks(fx);
+        }
         for (node, member) in self.members.iter_mut() {
-            if member.profile.service.as_deref().is_some_and(has_result)
-                || member.profile.without_service_since.is_some()
-            {
-                member.profile.set_listing(settled, None, None);
+            if member.profile.service.is_some() || member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = None;
-                member.profile.change_service(settled, |_, data| (data.has_passed, data.failure) = (None, None));
+                member.profile.move_listing(self.meta.settled, |data| *data = data.without_results());
                 fx.store_profile(*node, member);
             }
         }

@@ -10,7 +10,7 @@ use super::report::CheckColumns;
 use super::result::{CheckOutcome, HostReason, Verdict};
 use super::service::{Endpoint, Host, Service};
 use crate::base::limits::REPORT_ADDRESSES;
-use crate::members::{ABSENCE_COUNTED, Member};
+use crate::members::{Absence, Member};
 use crate::round::Indexed;
 use crate::{FeatureLevel, Ip, NodeId, State};
 
@@ -37,7 +37,6 @@ pub struct Targets {
 struct KnownService {
     endpoint: Endpoint,
     is_approved: bool,
-    has_passed: bool,
     is_listed: bool,
 }
 
@@ -51,7 +50,6 @@ impl Targets {
                 KnownService {
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
-                    has_passed: member.profile.has_passed(),
                     is_listed: member.profile.listing().is_some(),
                 }
             }));
@@ -93,11 +91,6 @@ impl Targets {
         found.sort_unstable_by_key(|(_, index, _)| *index);
         let addresses: Vec<_> = found.into_iter().map(|(_, index, value)| Indexed { index, value }).collect();
         Some(addresses).filter(|addresses| !addresses.is_empty())
-    }
-
-    /// Whether the member at a position passed its last check.
-    pub(super) fn has_passed(&self, position: usize) -> bool {
-        matches!(self.services.get(position), Some(Some(KnownService { has_passed: true, .. })))
     }
 
     /// The target for the member at a position of the queue, whose connection comes from `source`.
@@ -144,6 +137,7 @@ impl State {
 /// Of several members with the same address and port, the one with the lowest rank has them. An approval counts first.
 /// Next, a member that is gone must not block its successor on the same machine. Then the earlier declaration wins.
 fn rank(member: &Member) -> impl Ord + use<> {
-    let (profile, is_gone) = (&member.profile, member.hot.excused_absence_rounds == ABSENCE_COUNTED);
+    let profile = &member.profile;
+    let is_gone = member.hot.absence == Absence::Counted;
     (profile.approved_endpoint().is_none(), is_gone, profile.service.as_ref().map(|data| data.since), profile.number)
 }

@@ -4,9 +4,6 @@
 //! limit of a check; the last quarter is for judging. Times and seeds are derived from the secret of the round's
 //! [`Walk`](crate::round::walk::Walk). No member can know them in advance, and anyone can derive them afterwards.
 //!
-//! A failure may be the member's, or part of an outage that hits all services. The checks before and after it show which:
-//! the failure is *confirmed* if both passed. Failures of members that had failed before show nothing, and are skipped.
-//!
 //! # Duties of the caller
 //! 1. Call [`CheckWalk::tick`] at [`CheckWalk::next_due_us`]. A late call shows that this super was delayed.
 //! 2. For each check that it returns, call [`CheckWalk::skip`] if the member has no stream to this super. Otherwise get
@@ -15,7 +12,7 @@
 //!
 //! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
 //! has several steps, so an overloaded super can use up the time limit without one long delay. A reply that permits no
-//! judgement is void after any delay, and if the reply before or after it is like it.
+//! judgement is void after any delay.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -33,7 +30,7 @@ use crate::base::hasher::Hasher;
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::{OpenRound, draw};
-use crate::{Digest, FeatureLevel, NodeId, RoundId, State};
+use crate::{Digest, FeatureLevel, NodeId, RoundId, State, legacy};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
@@ -283,53 +280,17 @@ impl CheckWalk {
         for position in delayed.chain(unfinished) {
             self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
         }
-        self.void_inconclusive_series();
         self.checks.unpublished.sort_unstable();
         self.checks.unpublished.dedup();
-        let order = self.schedule.iter().map(|(_, position)| *position);
-        let mut unconfirmed =
-            [self.failures_without_pass_before(order.clone()), self.failures_without_pass_before(order.rev())].concat();
-        unconfirmed.sort_unstable();
-        unconfirmed.dedup();
         self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
-        PartialChecks { unconfirmed, ..self.checks }
-    }
-
-    /// A member can make its own reply inconclusive, but not that of the next one. A slow uplink of this super can, from
-    /// any moment of a round on. Members that had not passed before show nothing.
-    fn void_inconclusive_series(&mut self) {
-        let columns = &mut self.checks.columns;
-        let results = self.schedule.iter().filter_map(|(_, at)| Some((*at as usize, columns.get(*at as usize)?)));
-        let is_telling = |(at, result): &(usize, CheckResult)| {
-            result.verdict.outcome == CheckOutcome::Passed || is_inconclusive(*result) && self.targets.has_passed(*at)
-        };
-        let results: Vec<_> = results.filter(is_telling).collect();
-        let reason = if self.plan.level >= FeatureLevel::SIX { HostReason::Inconclusive } else { HostReason::Busy };
-        let series = results.split(|(_, result)| !is_inconclusive(*result)).filter(|series| series.len() > 1);
-        for (at, result) in series.flatten() {
-            columns.set(*at, CheckResult { verdict: reason.into(), ..*result });
+        if self.plan.level < FeatureLevel::SEVEN {
+            self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
         }
-    }
-
-    /// The failed exchanges that do not follow a passed one in this order.
-    fn failures_without_pass_before(&self, order: impl Iterator<Item = u32>) -> Vec<u32> {
-        let (mut found, mut follows_pass) = (Vec::new(), false);
-        for position in order {
-            let result = self.checks.columns.get(position as usize).filter(|result| result.duration_us > 0);
-            match result.unwrap_or_default().verdict.outcome {
-                CheckOutcome::Passed => follows_pass = true,
-                CheckOutcome::Failed => {
-                    found.extend((!follows_pass).then_some(position));
-                    follows_pass &= !self.targets.has_passed(position as usize);
-                }
-                CheckOutcome::Unknown => {}
-            }
-        }
-        found
+        self.checks
     }
 }
 
 /// Whether the component found that the reply permits no judgement.
 fn is_inconclusive(CheckResult { verdict, .. }: CheckResult) -> bool {
-    verdict.outcome == CheckOutcome::Unknown && HostReason::from_code(verdict.reason).is_none()
+    verdict.outcome == CheckOutcome::Unknown && verdict.is_by_component()
 }

@@ -15,6 +15,7 @@
 //! | 4 | release 0.5.0, see below |
 //! | 5 | release 0.6.0, see below |
 //! | 6 | release 0.7.0, see below |
+//! | 7 | release 0.8.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
 //! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
@@ -85,7 +86,7 @@
 //!
 //! From level 6 on:
 //!
-//! - A failed check is excused if other services show its cause too. See [`common_cause`](crate::checks::common_cause).
+//! - A failed check is excused if other services show its cause too.
 //! - Other [`changes`](crate::policies::approval::changes) than policies can need approvals. A removed key keeps its owner, and
 //!   a token ends with the token that created it.
 //! - A [`payout`](crate::points::payout) has a price, a cut-off and returns, and its minimum applies per address. Points
@@ -96,6 +97,16 @@
 //! - The [`pool`](crate::checks::pool) has its own rule, and reports name the addresses that checks tried.
 //! - A member that was not seen since an outage of the supers leaves the queue without a strike. See
 //!   [`goodbye`](crate::members::goodbye). Reports name the members that a super rejected.
+//!
+//! From level 7 on:
+//!
+//! - Members and the records of rounds have the [`facts`](crate::round::facts) of each round.
+//! - One function decides [`blame`](crate::round::blame), and reports have its excuses. A failed check counts although
+//!   another super has no result. The guard has no cause `checks`.
+//! - A [`common_cause`](crate::checks::common_cause) is a change in most services.
+//! - Members that are behind together stay in the [`pool`](crate::checks::pool), and every failure of a member's own
+//!   is [damped](crate::checks::damping).
+//! - A member that a restore or an outage removed from the queue loses uptime after a grace period.
 
 use alloc::string::ToString;
 use core::fmt;
@@ -123,8 +134,10 @@ impl FeatureLevel {
     pub const FIVE: Self = Self(5);
     /// The first level after release 0.6.0.
     pub const SIX: Self = Self(6);
+    /// The first level after release 0.7.0.
+    pub const SEVEN: Self = Self(7);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::SIX;
+    pub const NEWEST: Self = Self::SEVEN;
 }
 
 impl fmt::Display for FeatureLevel {
@@ -198,7 +211,7 @@ impl State {
                 self.meta.file_owner = self.only_super();
             }
             self.restart_high_sequences(from, fx);
-            self.start_listings(from, fx);
+            self.upgrade_checks(from, fx);
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
             fx.add_change(ChangeLogEntry { now_ms, ..change });
         }

@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::shared::Shared;
+use crate::checks::common_cause::UsualTimes;
 use crate::checks::pool::Renewal;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
@@ -191,6 +192,9 @@ pub struct Meta {
     /// [`FeatureLevel::SIX`].
     #[n(47)]
     pub last_credit: Option<LogIndex>,
+    /// `None` until a service passes its check, as always below [`FeatureLevel::SEVEN`].
+    #[n(50)]
+    pub usual_times: Option<Vec<UsualTimes>>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

@@ -5,9 +5,9 @@
 //! has pinged since an outage leaves the queue without a strike, in the first round in which its absence would count.
 
 use crate::base::limits::{GOODBYE_WAIT_MS, GOODBYE_WINDOW_MS, GOODBYES};
-use crate::members::{ABSENCE_COUNTED, Hot, Profile, QueueState, REMOVED_BY_SUPERS};
+use crate::members::{Absence, Hot, Profile, QueueState};
+use crate::round::Report;
 use crate::round::merge::bit;
-use crate::round::{Presence, Report, fact};
 use crate::{Effects, FeatureLevel, Leave, Meta, NodeId, Rejection, Reply, State};
 
 /// The cluster's answer to a goodbye.
@@ -106,16 +106,20 @@ impl Outage {
 }
 
 impl Hot {
-    /// Tracks whether the member was seen since an outage, and makes it leave if its absence would count. Call this
-    /// after the round's observations are stored. `pinged` has one bit for each seat.
-    pub(crate) fn note_outage(&mut self, outage: Option<Outage>, pinged: u8, facts: u16, is_trusted: bool) {
-        let is_absent = is_trusted && self.presence == Presence::Down && facts & fact::ABSENT != 0;
-        if self.is_unseen_since_outage && is_absent && self.queue_state == QueueState::Queued {
-            (self.queue_state, self.excused_absence_rounds) = (QueueState::Leaving, REMOVED_BY_SUPERS);
+    /// Makes the member leave the queue without a strike, because an outage may have lost its goodbye.
+    pub(crate) fn leave_after_outage(&mut self) {
+        if self.queue_state == QueueState::Queued {
+            self.queue_state = QueueState::Leaving;
+            self.absence = Absence::RemovedBySupers;
         }
+    }
+
+    /// Tracks whether the member was seen since an outage. Call this after the round's observations are stored.
+    /// `pinged` has one bit for each seat.
+    pub(crate) fn note_outage(&mut self, outage: Option<Outage>, pinged: u8) {
         self.is_unseen_since_outage = match outage {
             // The member was gone before the outage.
-            _ if self.excused_absence_rounds == ABSENCE_COUNTED => false,
+            _ if self.absence == Absence::Counted => false,
             Some(outage) => pinged & outage.reopened == 0,
             None => self.is_unseen_since_outage && pinged == 0,
         };
@@ -125,6 +129,7 @@ impl Hot {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::round::{Presence, fact};
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::settlement::exceptions::Exception;
     use crate::{Command, RowWrite, Settings, testing};

@@ -13,7 +13,7 @@ use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::reception::full_retry_ms;
-use crate::members::{Hello, HelloRejection, Member, Profile, QueueState, REMOVED_BY_SUPERS, is_printable, network};
+use crate::members::{Absence, Hello, HelloRejection, Member, Profile, QueueState, is_printable, network};
 use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
 use crate::{
@@ -41,7 +41,7 @@ impl State {
         if let Some(member) = existing
             && let Some(Ban { until, .. }) = member.active_ban(meta.settled)
         {
-            let (until_ms, reason) = (self.round_end_ms(until), member.shown_reason());
+            let (until_ms, reason) = (self.round_end_ms(until), member.profile.reason.clone());
             return Err(HelloRejection::Banned { until, until_ms, reason });
         }
         if meta.settings.requires_declared_port() {
@@ -393,9 +393,7 @@ impl Meta {
     /// Subtracts the join of a member that does not enter the queue after all. Otherwise one key that joins and leaves
     /// repeatedly would use up the joins of all others.
     pub(crate) fn release_join(&mut self, member: &Member) {
-        if let Some(restored) =
-            self.restored.as_mut().filter(|_| member.hot.excused_absence_rounds == REMOVED_BY_SUPERS)
-        {
+        if let Some(restored) = self.restored.as_mut().filter(|_| member.hot.absence == Absence::RemovedBySupers) {
             restored.returned = restored.returned.saturating_sub(1);
             return;
         }
@@ -421,8 +419,7 @@ fn enters_queue(existing: Option<&Member>) -> bool {
 
 /// Whether a join brings back a member that a restore or an outage took out of the queue.
 fn returns_after_removal(existing: Option<&Member>) -> bool {
-    existing
-        .is_some_and(|member| member.hot.queue_state.is_out() && member.hot.excused_absence_rounds == REMOVED_BY_SUPERS)
+    existing.is_some_and(|member| member.hot.queue_state.is_out() && member.hot.absence == Absence::RemovedBySupers)
 }
 
 /// Whether a join moves its node to another network group.

@@ -8,11 +8,12 @@
 use alloc::vec::Vec;
 
 use crate::base::limits::{BLOCK_MEMBERS, REMOVED_MEMBERS};
-use crate::members::{ABSENCE_COUNTED, Hot, Member, QueueState, network};
+use crate::members::{Absence, Hot, Member, QueueState, network};
 use crate::points::payout::PayoutWait;
 use crate::policies::Memory;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
+use crate::round::facts::RoundFacts;
 use crate::{
     ClusterEvent, Effects, FeatureLevel, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Settings,
     Standing, State,
@@ -31,7 +32,7 @@ impl QueueRule {
     pub(crate) fn next_state(&self, hot: &Hot) -> QueueState {
         // Not every policy bans a member that is gone.
         let is_abandoned = self.removes_abandoned
-            && hot.excused_absence_rounds == ABSENCE_COUNTED
+            && hot.absence == Absence::Counted
             && self.round.since(hot.last_up).min(hot.age.into()) > self.keep_rounds;
         match hot.queue_state {
             QueueState::Out | QueueState::OutOutdated => hot.queue_state,
@@ -87,8 +88,12 @@ impl State {
                 queue.push(*node);
                 if before == QueueState::Entering {
                     // The member may connect to other supers than before it left.
-                    (hot.last_pinged_by, hot.excused_absence_rounds) = (0, 0);
+                    hot.last_pinged_by = 0;
+                    hot.absence = Absence::NONE;
                     hot.is_unseen_since_outage = false;
+                    if let Some(seen) = &mut hot.last_seen {
+                        seen.facts = RoundFacts::default();
+                    }
                 }
             } else if !before.is_out() {
                 hot.left_at = round;
@@ -154,7 +159,7 @@ impl State {
             round: self.meta.settled,
             presence: member.hot.presence,
             standing: member.hot.standing,
-            reason: member.shown_reason(),
+            reason: member.profile.reason.clone(),
             earned: member.hot.earned,
             wallet: self.wallets.get(node).map_or(Points::ZERO, |wallet| wallet.balance),
             until: Some(member.hot.until).filter(|until| *until > RoundId(0)),

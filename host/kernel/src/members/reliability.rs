@@ -20,7 +20,7 @@ pub use past::{KEPT_HOURS, Past};
 pub use read::NoForecast;
 
 use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
-use crate::members::{Member, QueueState, REMOVED_BY_SUPERS};
+use crate::members::{Absence, Member, QueueState};
 use crate::round::Presence;
 use crate::time::Jump;
 use crate::{Effects, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite, Standing, State};
@@ -174,8 +174,9 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
         QueueState::Out => {
             let is_banned = hot.standing == Standing::Banned && round <= hot.until.plus(grace_rounds);
             let is_retired = level >= FeatureLevel::FIVE && member.retirement().is_some();
-            let is_excused = is_banned || is_retired || hot.excused_absence_rounds == REMOVED_BY_SUPERS;
-            if is_excused { Presence::Unknown } else { Presence::Down }
+            let may_be_reconnecting = hot.absence == Absence::RemovedBySupers
+                && (level < FeatureLevel::SEVEN || round <= hot.left_at.plus(grace_rounds));
+            if is_banned || is_retired || may_be_reconnecting { Presence::Unknown } else { Presence::Down }
         }
     }
 }

@@ -75,7 +75,7 @@ impl State {
             return Err(Some(HelloRejection::Banned {
                 until,
                 until_ms: self.round_end_ms(until),
-                reason: member.shown_reason(),
+                reason: member.profile.reason.clone(),
             }));
         }
         match member.hot.queue_state {

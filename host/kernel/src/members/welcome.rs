@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::policies::ScheduledActivation;
 use crate::policies::decide::Slot;
-use crate::round::merge::grace_rounds;
+use crate::round::grace::grace_rounds;
 use crate::{ClusterId, Digest, LogIndex, NodeId, RoundId, State};
 
 /// The answer to an accepted hello.

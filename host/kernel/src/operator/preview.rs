@@ -143,7 +143,7 @@ impl Preview<'_> {
             return;
         }
         let count = |result: Option<Option<bool>>| {
-            let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.has_passed) == result;
+            let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.last_result()) == result;
             self.state.count_members(|m| m.hot.queue_state.is_queued() && m.hot.trusted_up && has_result(m))
         };
         let (failed, undeclared, unchecked) = (count(Some(Some(false))), count(None), count(Some(None)));

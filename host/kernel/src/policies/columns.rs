@@ -277,7 +277,8 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
             m.data.push(0);
         } else {
             m.presence.push(*presence);
-            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED));
+            let excused = if *presence == presence::DOWN { 0 } else { fact::FAILED_CHECK };
+            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED | excused));
             m.rtt_us.push(report.rtt_us(at));
             m.observers.push(report.enforced_checks().map_or_else(
                 || u16::from_be_bytes([*pinged, *answered]),

@@ -158,7 +158,7 @@ impl Report {
             let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
             crate::round::SeatReport { rtt, ..seat.clone() }
         });
-        Self {
+        let mut report = Self {
             round: self.round,
             term: self.term,
             presence: column(&self.presence, &old_positions, presence::UNKNOWN),
@@ -178,7 +178,14 @@ impl Report {
                 .checks
                 .as_ref()
                 .map(|checks| Box::new(checks.select(queue.len(), |at| *old_positions.get(at)?))),
+            excuses: None,
+        };
+        for (at, old) in old_positions.iter().enumerate() {
+            if let Some(excuse) = old.and_then(|old| self.stored_excuse(old)) {
+                report.set_excuse(at, excuse);
+            }
         }
+        report
     }
 }
 

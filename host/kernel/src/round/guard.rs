@@ -11,11 +11,9 @@
 //! third of the members only delays the judgement of others. After `suspect_rounds` suspect rounds in a row, an
 //! operator is asked whether the loss is real.
 
-use super::merge::bit;
-use super::{GuardResult, Presence, Report, cause, fact};
-use crate::base::limits::{SEATS, SUSPECT_LAG_DIVISOR};
-use crate::checks::result::CheckOutcome;
-use crate::{BasisPoints, RoundId, Seat, Settings, State, Term};
+use super::{GuardResult, Report, cause, fact};
+use crate::base::limits::SUSPECT_LAG_DIVISOR;
+use crate::{BasisPoints, FeatureLevel, RoundId, Settings, State, Term, legacy};
 
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
 /// has is ignored.
@@ -23,15 +21,12 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     let settings = &state.meta.settings;
     let mut result = GuardResult { term_before: state.meta.settled_term, ..GuardResult::default() };
 
-    let (mut is_cut_off, mut seats) = (false, SeatChecks::default());
-    if state.meta.trusted > RoundId(0) {
-        let expected = state.queued().map(|(_, member)| member.hot.trusted_up && !state.expects_maintenance(member, 1));
-        for (at, _) in expected.enumerate().filter(|(_, is_expected)| *is_expected) {
-            result.trusted_up += 1;
-            let is_missing = report.presence(at) == Presence::Down;
-            result.missing += u32::from(is_missing);
-            is_cut_off |= is_missing && report.facts.get(at).is_some_and(|facts| facts & fact::UNCONFIRMED != 0);
-            seats.count(report, at);
+    let mut is_cut_off = false;
+    for at in expected_positions(state) {
+        result.trusted_up += 1;
+        if report.is_missing(at) {
+            result.missing += 1;
+            is_cut_off |= report.has_fact(at, fact::UNCONFIRMED);
         }
     }
     let lag_bound_ms = settings.timeout_ms() / SUSPECT_LAG_DIVISOR;
@@ -44,40 +39,23 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
         result.pinged_twice += 1;
         result.disputed += u32::from(*answered != 0 && answered & pinged != *pinged);
     }
-    result.causes = causes(&result, report.term, settings) | if is_cut_off { cause::CUT_OFF } else { 0 };
-    result.causes |= if seats.has_doubtful_failure(report) { cause::CHECKS } else { 0 };
+    result.causes = causes(&result, report.term, settings);
+    if is_cut_off {
+        result.causes |= cause::CUT_OFF;
+    }
+    if !state.has_level(FeatureLevel::SEVEN) && legacy::guard::doubts_checks(report, state) {
+        result.causes |= cause::CHECKS;
+    }
     result
 }
 
-/// For each seat, how many of the members that were up passed and failed its enforced checks.
-#[derive(Default)]
-struct SeatChecks([(u32, u32); SEATS as usize]);
-
-impl SeatChecks {
-    fn count(&mut self, report: &Report, at: usize) {
-        for (seat, result) in report.enforced_checks().into_iter().flat_map(|checks| checks.by_seat(at)) {
-            if let Some((passed, failed)) = self.0.get_mut(usize::from(seat.0)) {
-                *passed += u32::from(result.verdict.outcome == CheckOutcome::Passed);
-                *failed += u32::from(result.verdict.outcome == CheckOutcome::Failed);
-            }
-        }
-    }
-
-    /// Whether a member is down only by the checks of supers at which nearly all checks fail. Such a super may have a
-    /// wrong clock or a firewall. As long as other supers check its members too, it does no harm, and rounds stay trusted.
-    fn has_doubtful_failure(&self, report: &Report) -> bool {
-        let having = |test: fn(u32, u32) -> bool| {
-            let seats = (0..SEATS).zip(self.0).filter(|(_, (passed, failed))| test(*passed, *failed));
-            seats.fold(0, |bits, (seat, _)| bits | bit(Seat(seat)))
-        };
-        let doubtful = having(|passed, failed| failed > 1 && nearly_all(failed, passed + failed));
-        // A super at which no check has passed cannot vouch for a doubtful one.
-        let reliable = having(|passed, _| passed > 0) & !doubtful;
-        let Some(checks) = report.enforced_checks().filter(|_| doubtful != 0) else { return false };
-        let failed = report.facts.iter().enumerate().filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
-        let mut seats = failed.map(|(at, _)| checks.seats_with(CheckOutcome::Failed, at));
-        seats.any(|seats| seats & doubtful != 0 && seats & reliable == 0)
-    }
+/// The positions of the members that were up in the last trusted round, and have no maintenance.
+pub(crate) fn expected_positions(state: &State) -> impl Iterator<Item = usize> {
+    let has_baseline = state.meta.trusted > RoundId(0);
+    let members = state.queued().map(|(_, member)| member).enumerate();
+    members
+        .filter(move |(_, member)| has_baseline && member.hot.trusted_up && !state.expects_maintenance(member, 1))
+        .map(|(at, _)| at)
 }
 
 /// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].
@@ -106,7 +84,7 @@ pub fn causes(result: &GuardResult, term: Term, settings: &Settings) -> u8 {
 }
 
 /// Whether more than two thirds are missing. That is no coincidence, however few members there are.
-const fn nearly_all(missing: u32, up: u32) -> bool {
+pub(crate) const fn nearly_all(missing: u32, up: u32) -> bool {
     missing as u64 * 3 > up as u64 * 2
 }
 

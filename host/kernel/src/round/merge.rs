@@ -1,29 +1,7 @@
 //! Merges the partial reports of all supers into one report. See `protocol.md#rounds`.
 //!
-//! The first condition that holds decides a member's presence:
-//! 1. It answered a super: up.
-//! 2. A ping to it is void: unknown.
-//! 3. It missed a ping: down.
-//! 4. An absence counts: down.
-//! 5. Otherwise: unknown.
-//!
-//! While checks are enforced, a member that answered is up only if it passed: its presence is that of its merged
-//! [check](crate::checks::report).
-//!
-//! A super is in its *grace* period for some rounds after it began to accept followers, failed to report, was paused,
-//! or refused connections because of load. A member's absence does not count if:
-//! - all supers that report it are in their grace periods: members had no time to connect to them;
-//! - a super that pinged the member last is in its grace period: the member is still reconnecting;
-//! - the member's last absence was excused, and any super is in its grace period: the super that the member tried next
-//!   may have failed too;
-//! - no super has pinged the member since it entered the queue: it may still be connecting.
-//!
-//! A member's absence is excused for at most three grace periods ([`RECONNECT_GRACES`]), or for [`LOAD_GRACE_ROUNDS`]
-//! rounds if that is longer. Once an absence has counted, no grace period excuses the next one. So a member that is
-//! gone cannot hide behind supers that keep failing. If a member leaves while its own supers work, its first absence
-//! counts.
-//!
-//! Invariant: `unknown` is caused by the cluster and `down` by the member. No failure of a super makes a member down.
+//! The merge collects what the supers saw of each member. [`blame`](super::blame) then gives each member its presence,
+//! and the [`guard`] decides whether the round is trusted.
 //!
 //! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore
 //! needs a new feature level.
@@ -34,15 +12,16 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{
-    Bits, Indexed, OpenRound, PartialReport, Presence, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard,
-};
+use super::blame::{Circumstances, ExcuseKind, blame};
+use super::grace::{Grace, grace_rounds, seat_report};
+use super::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SeatRow, SignedPartialReport, fact, guard};
 use crate::base::envelope::{PARTIAL_TYPE, verify};
-use crate::base::limits::{LOAD_GRACE_ROUNDS, PONG_ADDRESS_CHARS, RECONNECT_GRACES, RECONNECT_SPREAD_MS, SEATS};
+use crate::base::limits::{PONG_ADDRESS_CHARS, SEATS};
+use crate::checks::common_cause::Evidence;
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
-use crate::members::{Hot, Member, QueueState, is_printable};
-use crate::{ClusterId, FeatureLevel, NodeId, RoundId, Seat, Settings, Standing, State};
+use crate::members::is_printable;
+use crate::{ClusterId, FeatureLevel, NodeId, RoundId, Seat, State, legacy};
 
 /// The reason for rejecting a partial report. The leader then treats the report as missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,6 +140,17 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
 /// previous round is the last settled one. Every partial report must have passed [`check`] and [`check_lengths`], with
 /// at most one per seat.
 pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[PartialReport]) -> Report {
+    merge_without(None, state, open, queue, partials)
+}
+
+/// Like [`merge`], as if an excuse did not exist. Simulations use this to show which scenario needs it.
+pub fn merge_without(
+    without: Option<ExcuseKind>,
+    state: &State,
+    open: &OpenRound,
+    queue: &[NodeId],
+    partials: &[PartialReport],
+) -> Report {
     let mut partials: Vec<&PartialReport> = partials.iter().collect();
     partials.sort_by_key(|partial| partial.seat);
     let settings = &state.meta.settings;
@@ -180,9 +170,7 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
             seat
         })
         .collect();
-    let in_grace = seats.iter().filter(|seat| seat.grace_until >= open.round).map(|seat| bit(seat.seat));
-    let grace =
-        Grace { seats: in_grace.fold(0, |mask, bit| mask | bit), reconnect_rounds: reconnect_rounds(grace_rounds) };
+    let grace = Grace::of(&seats, open.round, grace_rounds);
 
     let mut report = Report {
         round: open.round,
@@ -197,112 +185,55 @@ pub fn merge(state: &State, open: &OpenRound, queue: &[NodeId], partials: &[Part
         seats,
         guard_result: super::GuardResult::default(),
         checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
+        excuses: None,
     };
     let unconfirmed = unconfirmed_seats(&partials, &positions);
-    for (at, (_, member)) in state.queued().enumerate() {
-        let observed = positions
-            .to_base(at)
-            .map_or(MemberObservations::default(), |position| MemberObservations::from_partials(&partials, position));
-        let silent = observed.pinged & !observed.answered | observed.absent & member.hot.last_pinged_by;
-        let is_unconfirmed = silent != 0 && silent & !unconfirmed.get(at).copied().unwrap_or_default() == 0;
-        // Unconfirmed silence may be the fault of the supers. If the member was up before, its presence is
-        // down, and the guard marks the round as suspect. If the member was not up before, its presence is unknown.
-        let check = report.enforced_checks().map_or(CheckOutcome::Passed, |checks| checks.outcome(at));
-        let presence = observed.presence(member, check, grace, open.base);
-        let has_failed = presence == Presence::Down && observed.answered != 0;
-        let is_unconfirmed = is_unconfirmed && !has_failed;
-        let is_inconclusive = presence == Presence::Down && is_unconfirmed && !member.hot.trusted_up;
-        let presence = if is_inconclusive { Presence::Unknown } else { presence };
-        report.presence.push(presence.code());
-        let failed = if has_failed { fact::FAILED_CHECK } else { 0 };
-        report.facts.push(observed.facts() | failed | if is_unconfirmed { fact::UNCONFIRMED } else { 0 });
-        report.pinged.push(observed.pinged);
-        report.answered.push(observed.answered);
+    let mut all_pings = Vec::with_capacity(len);
+    for (at, ((_, member), unconfirmed)) in state.queued().zip(unconfirmed).enumerate() {
+        let pings = positions.to_base(at).map_or(Pings::default(), |position| Pings::of(&partials, position));
+        let mut facts = pings.facts();
+        let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
+        if silent != 0 && silent & !unconfirmed == 0 {
+            facts |= fact::UNCONFIRMED;
+        }
+        report.facts.push(facts);
+        report.pinged.push(pings.pinged);
+        report.answered.push(pings.answered);
+        all_pings.push(pings);
     }
     for partial in &partials {
         merge_lists(&mut report, partial, &positions, state.meta.level);
     }
-    report.guard_result = guard::evaluate(&report, state);
-    let has_common_cause = report.excuse_common_failures(state);
-    if report.excuse_failures(state, &partials, |at| positions.to_base(at)) || has_common_cause {
-        report.guard_result = guard::evaluate(&report, state);
+    if !state.has_level(FeatureLevel::SEVEN) {
+        legacy::presence::decide(&mut report, state, open.base, grace, &all_pings);
+        legacy::presence::guard_and_excuse(&mut report, state, &partials, |at| positions.to_base(at));
+        return report;
     }
+    note_failed_checks(&mut report);
+    let evidence = report.enforced_checks().map(|checks| Evidence::gather(state, checks));
+    let round = Circumstances { state, report: &report, base: open.base, grace, evidence, without };
+    let members = state.queued().zip(all_pings).enumerate();
+    let blames: Vec<_> = members.map(|(at, ((_, member), pings))| blame(&round, at, member, pings)).collect();
+    report.presence = blames.iter().map(|blame| blame.presence.code()).collect();
+    for (at, blame) in blames.into_iter().enumerate() {
+        if let Some(excuse) = blame.excuse {
+            report.set_excuse(at, excuse);
+        }
+    }
+    report.guard_result = guard::evaluate(&report, state);
     report
 }
 
-/// Length of a grace period in rounds: the setting, but at least twice the reconnect spread.
-pub fn grace_rounds(settings: &Settings, spread_ms: u64) -> u64 {
-    let spread_ms = spread_ms.min(RECONNECT_SPREAD_MS);
-    settings.grace_rounds.max((2 * spread_ms).div_ceil(settings.interval_ms.max(1)))
-}
-
-/// Maximum number of trusted rounds in a row in which a member's absence is excused.
-pub fn reconnect_rounds(grace_rounds: u64) -> u64 {
-    grace_rounds.saturating_mul(RECONNECT_GRACES).max(LOAD_GRACE_ROUNDS.into())
-}
-
-/// The grace periods that excuse absences in one round.
-#[derive(Clone, Copy, Debug)]
-struct Grace {
-    /// One bit for each seat that is in its grace period.
-    seats: u8,
-    /// See [`reconnect_rounds`].
-    reconnect_rounds: u64,
-}
-
-impl Grace {
-    fn excuses(self, hot: &Hot) -> bool {
-        let excused = match hot.last_pinged_by {
-            // No super has pinged it yet.
-            0 => true,
-            last => self.seats & last != 0 || hot.excused_absence_rounds > 0 && self.seats != 0,
-        };
-        excused && u64::from(hot.excused_absence_rounds) < self.reconnect_rounds
+/// Marks the members that answered and failed an enforced check. Their silence at another super does not matter.
+fn note_failed_checks(report: &mut Report) {
+    for at in 0..report.facts.len() {
+        if report.answered.get(at).is_some_and(|seats| *seats != 0)
+            && report.enforced_checks().is_some_and(|checks| checks.outcome(at) == CheckOutcome::Failed)
+            && let Some(facts) = report.facts.get_mut(at)
+        {
+            *facts = *facts & !fact::UNCONFIRMED | fact::FAILED_CHECK;
+        }
     }
-}
-
-/// The report on a seat, without round trips. Decides whether the seat's grace period begins, continues or ends in this
-/// round.
-pub fn seat_report(
-    row: &SeatRow,
-    partial: Option<&PartialReport>,
-    round: RoundId,
-    grace_rounds: u64,
-    interval_ms: u64,
-) -> SeatReport {
-    let mut seat = SeatReport {
-        seat: row.seat,
-        reported: partial.is_some(),
-        lag_ms: partial.map_or(0, |partial| partial.lag_ms),
-        open_since_ms: partial.map_or(row.open_since_ms, |partial| partial.open_since_ms),
-        refused: partial.map_or(0, |partial| partial.refused),
-        grace_until: row.grace_until,
-        load_rounds: 0,
-        rtt: Vec::new(),
-    };
-    let until = round.plus(grace_rounds);
-    let started = seat.open_since_ms != row.open_since_ms;
-    let failed = !seat.reported && row.reported;
-    // Followers disconnect from a super that is silent for a whole round. The limit here is only half an interval,
-    // because the measured lag is shorter than the pause: it begins at the first deadline that the super missed.
-    let paused = seat.lag_ms >= interval_ms / 2;
-    if started || failed || paused {
-        seat.grace_until = seat.grace_until.max(until);
-    }
-    // A series of loaded rounds continues until its grace period ends. After that, each quiet round reduces the count
-    // by one. If one quiet round reset the count, a super could extend its grace period without end.
-    let loaded = seat.refused > 0;
-    let continues = row.load_rounds > 0 && row.grace_until >= round;
-    seat.load_rounds = if loaded || continues {
-        row.load_rounds.saturating_add(1).min(LOAD_GRACE_ROUNDS + 1)
-    } else {
-        row.load_rounds.saturating_sub(1)
-    };
-    if loaded && seat.load_rounds <= LOAD_GRACE_ROUNDS {
-        let left = u64::from(LOAD_GRACE_ROUNDS - seat.load_rounds);
-        seat.grace_until = seat.grace_until.max(round.plus(grace_rounds.min(left)));
-    }
-    seat
 }
 
 /// The bit of a seat in a bitmap; 0 for invalid seats.
@@ -312,15 +243,15 @@ pub(crate) const fn bit(seat: Seat) -> u8 {
 
 /// The reports of all supers on one member, one bit per seat.
 #[derive(Clone, Copy, Debug, Default)]
-struct MemberObservations {
-    pinged: u8,
-    answered: u8,
-    void: u8,
-    absent: u8,
+pub(crate) struct Pings {
+    pub pinged: u8,
+    pub answered: u8,
+    pub void: u8,
+    pub absent: u8,
 }
 
-impl MemberObservations {
-    fn from_partials(partials: &[&PartialReport], position: usize) -> Self {
+impl Pings {
+    fn of(partials: &[&PartialReport], position: usize) -> Self {
         let mut observed = Self::default();
         for partial in partials {
             let bit = bit(partial.seat);
@@ -336,21 +267,6 @@ impl MemberObservations {
             }
         }
         observed
-    }
-
-    fn presence(self, member: &Member, check: CheckOutcome, grace: Grace, base: RoundId) -> Presence {
-        let down = self.pinged & !self.answered != 0 || self.absent & !grace.seats != 0 && !grace.excuses(&member.hot);
-        match member.hot.queue_state {
-            _ if self.answered != 0 && check != CheckOutcome::Failed => check.into(),
-            _ if self.answered == 0 && (self.void != 0 || !down) => Presence::Unknown,
-            // The member said goodbye, or its version is not accepted any more. It leaves without a strike.
-            QueueState::Leaving | QueueState::Outdated => Presence::Unknown,
-            // Coming back before the settlement must not be worse than staying away.
-            _ if member.has_returned_since(base) => Presence::Unknown,
-            // An operator has banned the member since the previous settlement, so the supers closed its stream.
-            _ if member.hot.standing == Standing::Banned => Presence::Unknown,
-            QueueState::Out | QueueState::Entering | QueueState::Queued | QueueState::OutOutdated => Presence::Down,
-        }
     }
 
     /// The facts that follow from the bitmaps. A member is absent only if it had no stream to any super. It connects to
@@ -387,9 +303,10 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
     let bit = bit(partial.seat);
     for Indexed { index: at, value } in &partial.facts {
         let Some(at) = positions.to_current(*at) else { continue };
-        let has_no_place = level >= FeatureLevel::SIX && report.answered.get(at) == Some(&0);
-        if let Some(facts) = report.facts.get_mut(at) {
-            *facts |= value & (OBSERVED | if has_no_place { fact::REJECTED } else { 0 });
+        let Some(facts) = report.facts.get_mut(at) else { continue };
+        *facts |= value & OBSERVED;
+        if level >= FeatureLevel::SIX && report.answered.get(at) == Some(&0) {
+            *facts |= value & fact::REJECTED;
         }
     }
     let is_lowest = |answered: &[u8], at: usize| {

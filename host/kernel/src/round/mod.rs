@@ -4,8 +4,8 @@
 //! The leader opens a round ([`OpenRound`]). On every super, [`walk`] pings each member of the queue once, and some
 //! members twice. A member answers with a pong or with a ping of its own. When the time to answer the last ping is
 //! over, the super sends its observations to the leader in one signed [`PartialReport`]. On the leader, [`merge`]
-//! combines all partial reports into one [`Report`]. If members are missing, [`guard`] checks whether the cluster
-//! itself is the likely cause.
+//! combines all partial reports into one [`Report`], which has the [`facts`] of each member. [`blame`] decides whether a
+//! member that did not serve is down or excused, and [`guard`] whether the cluster itself is the likely cause.
 //!
 //! [`leader`] decides when to open, merge and settle a round. [`opening`] contains the conditions for opening a round,
 //! and decides when a super accepts followers. See `protocol.md#rounds`.
@@ -15,8 +15,11 @@
 pub mod draw;
 pub mod walk;
 
+pub mod facts;
+pub mod grace;
 pub mod merge;
 
+pub mod blame;
 pub mod guard;
 
 pub mod leader;
@@ -54,7 +57,7 @@ pub enum Presence {
     /// The member answered a ping, and passed its check if checks are enforced.
     #[n(1)]
     Up,
-    /// No super had a fair chance to observe the member.
+    /// The member did not serve, and has an [excuse](blame).
     #[default]
     #[n(2)]
     Unknown,
@@ -108,7 +111,8 @@ pub mod fact {
     /// The member was silent, and so were most others that were pinged at the same time. The super may have been cut
     /// off from the network. Policies do not see this fact.
     pub const UNCONFIRMED: u16 = 128;
-    /// The member answered, and its service failed the check while checks were enforced.
+    /// The member answered, and its service failed the check while checks were enforced. Policies see this fact only
+    /// if the member is down.
     pub const FAILED_CHECK: u16 = 256;
     /// The service failed, but the failure is excused by a [common cause](crate::checks::common_cause). Policies do not
     /// see this fact.
@@ -213,6 +217,7 @@ pub mod cause {
     /// A super may have been cut off: a member that was up fell silent, and so did most others.
     pub const CUT_OFF: u8 = 16;
     /// A super's checks may be wrong: a member failed only at supers at which most members that were up failed too.
+    /// Only below feature level 7.
     pub const CHECKS: u8 = 32;
 
     /// Names of the bits, in order.
@@ -225,7 +230,7 @@ pub struct GuardResult {
     /// [`cause`] bits; 0 = trusted.
     #[n(0)]
     pub causes: u8,
-    /// Members that were up in the last trusted round, are still in the queue, and are down.
+    /// Members that were up in the last trusted round, are still in the queue, and are missing.
     #[n(1)]
     pub missing: u32,
     /// Members that were up in the last trusted round and are still in the queue.
@@ -323,6 +328,9 @@ pub struct Report {
     /// `None` while checks are off.
     #[n(11)]
     pub checks: Option<Box<CheckReport>>,
+    /// `None` if no member has one, and below feature level 7.
+    #[n(12)]
+    pub excuses: Option<blame::Excuses>,
 }
 
 impl Report {
@@ -346,6 +354,12 @@ impl Report {
             && self.return_requests.is_well_formed(len)
             && self.seats.iter().all(|seat| seat.rtt.is_empty() || seat.rtt.len() == len)
             && self.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))
+            && self.excuses.as_ref().is_none_or(|excuses| excuses.is_well_formed(len))
+    }
+
+    /// Whether the member at a position has a [`fact`].
+    pub fn has_fact(&self, at: usize, fact: u16) -> bool {
+        self.facts.get(at).is_some_and(|facts| facts & fact != 0)
     }
 
     /// The checks, if they decide the presence of members.

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::world::{START_MS, SimulatedRound, World, node, policy};
-use crate::members::{ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
+use crate::members::{Absence, ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
 use crate::points::compensate::{CompensationKeys, PaidKey};
 use crate::points::ledger::{Account, LastTransfer, Wallet};
 use crate::policies::decide::{Fault, FaultKind, Slot};
@@ -49,10 +49,12 @@ fn hot() -> Hot {
         data: 15,
         held_by: Some(policy("tyrant")),
         held_at: RoundId(16),
-        excused_absence_rounds: 17,
+        absence: Absence::Excused(17),
         pending_ban: None,
         tally: None,
         is_unseen_since_outage: false,
+        last_seen: None,
+        passed_by: 0,
     }
 }
 
@@ -209,7 +211,7 @@ fn without<T: Encode<()>>(value: &T, head: (&[u8], &[u8]), tail: &[u8]) -> Vec<u
 
 #[test]
 fn rows_without_the_latest_fields_can_be_read() {
-    let hot = Hot { excused_absence_rounds: 0, ..hot() };
+    let hot = Hot { absence: Absence::NONE, ..hot() };
     let bytes = without(&hot, (&[0x95], &[0x94]), &[0]);
     assert_eq!(minicbor::decode::<Hot>(&bytes).unwrap(), hot);
 

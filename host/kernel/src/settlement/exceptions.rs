@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::members::{Member, QueueState, REMOVED_BY_SUPERS};
+use crate::members::{Absence, Member, QueueState};
 use crate::round::Presence;
 use crate::settlement::guardrails::Ruling;
 use crate::{MemberNumber, Points, RoundRecord, Standing};
@@ -70,8 +70,7 @@ impl Exception {
     /// Why neither policy's answer applies to a member.
     fn of_departure(member: &Member) -> Option<Self> {
         let outdated = (member.hot.queue_state == QueueState::Outdated).then_some(Self::Outdated);
-        let is_unseen =
-            member.hot.queue_state == QueueState::Leaving && member.hot.excused_absence_rounds == REMOVED_BY_SUPERS;
+        let is_unseen = member.hot.queue_state == QueueState::Leaving && member.hot.absence == Absence::RemovedBySupers;
         member.retirement().map(|_| Self::Retired).or(outdated).or(is_unseen.then_some(Self::Outage))
     }
 }

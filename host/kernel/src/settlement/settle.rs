@@ -18,14 +18,15 @@ use crate::base::cbor::Codec as _;
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::checks::CheckMode;
 use crate::members::goodbye::Outage;
-use crate::members::{ABSENCE_COUNTED, Member, QueueState, is_printable};
+use crate::members::{Absence, Member, QueueState, is_printable};
 use crate::policies::decide::{Description, Fault, Slot};
 use crate::policies::{Memory, PolicyRow, SlotState};
+use crate::round::blame::ExcuseKind;
 use crate::round::{Presence, Report, fact};
 use crate::settlement::guardrails;
 use crate::{
     Answer, ClusterEvent, Digest, Effects, FeatureLevel, Meta, Mode, NodeId, Points, Rejection, Reply, RoundId,
-    RoundRecord, RowWrite, Settings, Settle, SlotDecision, SlotRecord, State,
+    RoundRecord, RowWrite, Settings, Settle, SlotDecision, SlotRecord, State, legacy,
 };
 
 impl State {
@@ -35,6 +36,9 @@ impl State {
         let now_ms = self.advance_time_unchecked(settle.now_ms);
         let mut record = self.new_record(settle, now_ms, fx);
 
+        if fx.mode != Mode::Simulated {
+            self.note_facts(&settle.report, &mut record);
+        }
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
         settlement.judge(fx);
@@ -140,6 +144,7 @@ impl State {
             failed_checks: None,
             banned: (banned > 0).then_some(banned),
             left: (left > 0 && self.has_level(FeatureLevel::SIX)).then_some(left),
+            facts: None,
         }
     }
 
@@ -327,19 +332,26 @@ impl<'a> Settlement<'a> {
             hot.presence = report.presence(at);
             hot.rtt_us = report.rtt_us(at);
             hot.age = hot.age.saturating_add(1);
-            let facts = report.facts.get(at).copied().unwrap_or_default();
             let pinged = report.pinged.get(at).copied().unwrap_or_default();
             if pinged != 0 {
                 hot.last_pinged_by = pinged;
-                hot.excused_absence_rounds = 0;
-            } else if trusted && facts & fact::ABSENT != 0 {
-                hot.excused_absence_rounds = match hot.presence {
-                    Presence::Down => ABSENCE_COUNTED,
-                    Presence::Unknown => hot.excused_absence_rounds.saturating_add(1),
-                    Presence::Up => hot.excused_absence_rounds,
+                hot.absence = Absence::NONE;
+            } else if trusted && report.has_fact(at, fact::ABSENT) {
+                hot.absence = match hot.presence {
+                    Presence::Down => Absence::Counted,
+                    Presence::Unknown => hot.absence.extended(),
+                    Presence::Up => hot.absence,
                 };
             }
-            hot.note_outage(outage, pinged, facts, trusted);
+            let leaves = if self.meta.level >= FeatureLevel::SEVEN {
+                report.stored_excuse(at).is_some_and(|excuse| excuse.kind == ExcuseKind::Outage)
+            } else {
+                legacy::presence::overrules_absence(report, at, hot)
+            };
+            if leaves && trusted {
+                hot.leave_after_outage();
+            }
+            hot.note_outage(outage, pinged);
             match hot.presence {
                 Presence::Up => {
                     up += 1;

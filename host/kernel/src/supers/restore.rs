@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::ANCESTORS;
-use crate::members::{QueueState, REMOVED_BY_SUPERS};
+use crate::members::{Absence, QueueState};
 use crate::round::{Presence, SeatRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, MemberNumber,
@@ -71,7 +71,8 @@ impl State {
                 QueueState::Entering | QueueState::Queued | QueueState::Leaving => QueueState::Out,
                 QueueState::Outdated => QueueState::OutOutdated,
             };
-            (hot.left_at, hot.excused_absence_rounds) = (settled, REMOVED_BY_SUPERS);
+            hot.left_at = settled;
+            hot.absence = Absence::RemovedBySupers;
             (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
             fx.store_hot(member.profile.number);
         }
@@ -98,8 +99,9 @@ impl State {
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);
         self.restart_high_sequences(level_before, fx);
-        self.start_listings(level_before, fx);
+        self.upgrade_checks(level_before, fx);
         self.keep_restored_pool(fx);
+        self.forget_passes(u8::MAX, fx);
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
         let earlier_sets = if restore.level >= FeatureLevel::ONE {
             self.detach_members(fx);

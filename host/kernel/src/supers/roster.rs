@@ -119,6 +119,7 @@ impl State {
             member.hot.last_pinged_by &= !bits;
             fx.store_hot(member.profile.number);
         }
+        self.forget_passes(bits, fx);
     }
 
     /// Deletes a removed super's reports that it can or cannot run policies. They do not apply to the next super on its

@@ -244,6 +244,7 @@ impl SimulatedCluster {
                 .map(|(at, letter)| if has_answered(*letter) { value_at(start.data.as_ref(), *at).into() } else { 0 })
                 .collect(),
             addresses: Vec::new(),
+            excuses: None,
             return_requests: Bits::zeros(members),
             seats: vec![SeatReport {
                 seat: Seat(0),

@@ -193,7 +193,7 @@ impl Events {
     }
 
     fn publish_move(&self, moved: &Move, state: &State) {
-        let data = view::MoveView::of_event(moved, state);
+        let data = view::MoveView::of(moved, state);
         if moved.to == Standing::Banned {
             self.publish(EventKind::Standing, moved.now_ms, &data);
             self.publish(EventKind::Ban, moved.now_ms, data);

@@ -6,7 +6,6 @@ use api::view::MoveView;
 use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
-use kernel::members::reason::for_failed_checks;
 use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::PingResult;
@@ -157,10 +156,7 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         let causes = cause_words(background.causes, is_enforced(explanation));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
-    let mut said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
-    if background.facts & fact::FAILED_CHECK != 0 {
-        said = said.as_deref().map(for_failed_checks);
-    }
+    let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
         text.extend(policy("ban", part));

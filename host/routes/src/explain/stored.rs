@@ -112,7 +112,7 @@ impl StoredRound {
         let last_ban = bans.last().map(|ban| &ban.moved);
         Ok(Self {
             round,
-            incident: incident::find_last(store, (node, member.profile.number), (&latest, last_ban), standing)?,
+            incident: incident::find_last(&latest, last_ban, standing),
             cause_grounds,
             grounds,
             reward,

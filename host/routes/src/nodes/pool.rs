@@ -84,7 +84,7 @@ struct Row {
 }
 
 impl From<PoolEntry<'_>> for Row {
-    fn from(PoolEntry { node, member, endpoint }: PoolEntry<'_>) -> Self {
+    fn from(PoolEntry { node, member, endpoint, .. }: PoolEntry<'_>) -> Self {
         Self { node: *node, name: member.profile.name.clone(), class: member.profile.class, endpoint }
     }
 }

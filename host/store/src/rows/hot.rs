@@ -20,7 +20,7 @@ pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> 
 }
 
 pub(crate) fn decode_block(key: u64, bytes: &[u8]) -> Result<Vec<(MemberNumber, Hot)>, StoreError> {
-    if bytes.first() != Some(&hot_columns::MARKER) {
+    if hot_columns::count_columns(bytes).is_none() {
         return decode(TABLE, key, bytes);
     }
     hot_columns::decode(bytes).ok_or_else(|| StoreError::damaged(TABLE, key, "its columns are invalid"))
@@ -44,9 +44,12 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
+    use kernel::members::facts::LastSeen;
     use kernel::members::reliability::Tally;
-    use kernel::members::{PendingBan, QueueState};
+    use kernel::members::{Absence, PendingBan, QueueState};
     use kernel::round::Presence;
+    use kernel::round::blame::{Excuse, ExcuseKind};
+    use kernel::round::facts::{Condition, Observation, RoundFacts};
     use kernel::{Points, RoundId, Standing};
 
     use super::*;
@@ -77,10 +80,12 @@ mod tests {
             data: draw.number(),
             held_at: RoundId(draw.number()),
             held_by: draw.maybe(Draw::digest),
-            excused_absence_rounds: draw.number() as u16,
+            absence: Absence::from_code(draw.number() as u16),
             pending_ban: None,
             tally: None,
             is_unseen_since_outage: false,
+            last_seen: None,
+            passed_by: 0,
         }
     }
 
@@ -103,6 +108,22 @@ mod tests {
             |bytes| decode_block(0, bytes),
             "573fc4a9fab2f954",
         );
+    }
+
+    #[test]
+    fn columns_with_facts_round_trip() {
+        let any = |draw: &mut Draw| -> Vec<(MemberNumber, Hot)> {
+            let row = |at| {
+                let until = draw.maybe(|draw| RoundId(draw.number().max(1)));
+                let excuse = draw.maybe(|draw| Excuse { kind: draw.one_of(&ExcuseKind::ALL), until });
+                let (observation, condition) = (draw.one_of(&Observation::ALL), draw.one_of(&Condition::ALL));
+                let seen = LastSeen { facts: RoundFacts { observation, condition, excuse }, served_ms: draw.number() };
+                let (last_seen, passed_by) = (draw.maybe(|_| seen), draw.next() as u8);
+                (MemberNumber(at), Hot { last_seen, passed_by, ..hot(draw) })
+            };
+            (0..4).map(row).collect()
+        };
+        check::round_trip(any, |rows| Ok(hot_columns::encode(rows)), |bytes| decode_block(0, bytes), "0");
     }
 
     #[test]

@@ -5,16 +5,23 @@
 //! that are nearly always absent follow as CBOR.
 
 use kernel::base::limits::BLOCK_MEMBERS;
+use kernel::members::facts::LastSeen;
 use kernel::members::reliability::Tally;
-use kernel::members::{Hot, PendingBan, QueueState};
+use kernel::members::{Absence, Hot, PendingBan, QueueState};
 use kernel::round::Presence;
+use kernel::round::blame::{Excuse, ExcuseKind};
+use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::{Digest, MemberNumber, Points, RoundId, Standing};
 
 /// The first byte. A block of an earlier level is a CBOR list, which never begins with it.
-pub(super) const MARKER: u8 = 1;
-const COLUMNS: usize = 27;
+const FIRST_MARKER: u8 = 1;
+/// The number of columns after that marker.
+const FIRST_COLUMNS: usize = 27;
+/// The first byte of a block that needs the further columns of feature level 7.
+const MARKER: u8 = 2;
+const COLUMNS: usize = 34;
 
-// The position of a value in these lists is stored.
+// The position of a value in these lists is stored, and so is that in the lists `ALL` of the facts.
 const QUEUE_STATES: [QueueState; 6] = {
     use QueueState::{Entering, Leaving, Out, OutOutdated, Outdated, Queued};
     [Out, Entering, Queued, Leaving, Outdated, OutOutdated]
@@ -29,9 +36,11 @@ type RareFields = (usize, Option<Digest>, Option<PendingBan>);
 pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     let numbers: Vec<_> = rows.iter().zip(0..).map(|(row, position)| to_numbers(row, position)).collect();
     let mut bytes = Vec::with_capacity(rows.len() * 8);
-    bytes.push(MARKER);
+    let needs_all = rows.iter().any(|(_, hot)| hot.last_seen.is_some() || hot.passed_by != 0);
+    let (marker, columns) = if needs_all { (MARKER, COLUMNS) } else { (FIRST_MARKER, FIRST_COLUMNS) };
+    bytes.push(marker);
     put(&mut bytes, rows.len() as u64);
-    for column in 0..COLUMNS {
+    for column in 0..columns {
         let (mut rest, mut before) = (numbers.as_slice(), 0);
         while let Some(&value) = rest.split_off_first().and_then(|row| row.get(column)) {
             let difference = value.wrapping_sub(before).cast_signed();
@@ -51,12 +60,22 @@ pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     bytes
 }
 
+/// The number of columns of a block; `None` if it has another form.
+pub(super) fn count_columns(bytes: &[u8]) -> Option<usize> {
+    match *bytes.first()? {
+        FIRST_MARKER => Some(FIRST_COLUMNS),
+        MARKER => Some(COLUMNS),
+        _ => None,
+    }
+}
+
 /// `None` if the bytes are not a result of [`encode`].
 pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(MemberNumber, Hot)>> {
-    let mut bytes = bytes.strip_prefix(&[MARKER])?;
+    let columns = count_columns(bytes)?;
+    let mut bytes = bytes.get(1..)?;
     let count = take(&mut bytes).filter(|count| *count <= u64::from(BLOCK_MEMBERS))?;
     let mut numbers = vec![[0; COLUMNS]; count as usize];
-    for column in 0..COLUMNS {
+    for column in 0..columns {
         let (mut value, mut repeats) = (0_u64, 0);
         for row in &mut numbers {
             match repeats {
@@ -82,6 +101,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Vec<(MemberNumber, Hot)>> {
 /// In place of its rounds up, the tally has those with an unknown presence, which are usually none.
 fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUMNS] {
     let tally = hot.tally.unwrap_or_default();
+    let LastSeen { facts, served_ms } = hot.last_seen.unwrap_or_default();
     [
         number.0.wrapping_sub(position).into(),
         code_of(&QUEUE_STATES, &hot.queue_state),
@@ -103,13 +123,20 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         hot.rtt_us.into(),
         hot.data,
         hot.held_at.0,
-        hot.excused_absence_rounds.into(),
+        hot.absence.code().into(),
         hot.tally.is_some().into(),
         code_of(&PRESENCES, &tally.presence),
         tally.since.into(),
         tally.since.wrapping_sub(tally.up).wrapping_sub(tally.down).into(),
         tally.down.into(),
         code_of(&PRESENCES, &tally.last_known),
+        hot.passed_by.into(),
+        hot.last_seen.is_some().into(),
+        code_of(&Observation::ALL, &facts.observation),
+        code_of(&Condition::ALL, &facts.condition),
+        facts.excuse.map_or(0, |excuse| 1 + code_of(&ExcuseKind::ALL, &excuse.kind)),
+        facts.excuse.and_then(|excuse| excuse.until).unwrap_or_default().0,
+        served_ms,
     ]
 }
 
@@ -142,7 +169,7 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
         rtt_us: next().try_into().ok()?,
         data: next(),
         held_at: RoundId(next()),
-        excused_absence_rounds: next().try_into().ok()?,
+        absence: Absence::from_code(next().try_into().ok()?),
         tally: (next() != 0).then_some(Tally {
             presence: value_of(&PRESENCES, next())?,
             since: next().try_into().ok()?,
@@ -150,9 +177,18 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
             down: next().try_into().ok()?,
             last_known: value_of(&PRESENCES, next())?,
         }),
+        passed_by: next().try_into().ok()?,
+        last_seen: None,
         held_by: None,
         pending_ban: None,
     };
+    if next() != 0 {
+        let observation = value_of(&Observation::ALL, next())?;
+        let condition = value_of(&Condition::ALL, next())?;
+        let (kind, until) = (next(), Some(RoundId(next())).filter(|until| *until > RoundId(0)));
+        let excuse = if kind == 0 { None } else { Some(Excuse { kind: value_of(&ExcuseKind::ALL, kind - 1)?, until }) };
+        hot.last_seen = Some(LastSeen { facts: RoundFacts { observation, condition, excuse }, served_ms: next() });
+    }
     if let Some(tally) = &mut hot.tally {
         tally.up = tally.since.wrapping_sub(tally.up).wrapping_sub(tally.down);
     }

@@ -140,6 +140,7 @@ mod tests {
             key_replacements: None,
             forgeries: None,
             last_credit: None,
+            usual_times: None,
             pool_renewal: None,
             change_requests: None,
         }

@@ -1,6 +1,8 @@
 //! A settled round, in two rows. The first has the values of the round itself, for lists. The second has the columns,
 //! with one entry per member, deflated. It is read only for a single round or for the lines of an account.
 
+use kernel::members::facts::RecordedFacts;
+use kernel::round::facts::RoundFacts;
 use kernel::settlement::exceptions::Exception;
 use kernel::{FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
@@ -31,6 +33,9 @@ pub(crate) struct Columns {
     pub(crate) exceptions: Option<Vec<(MemberNumber, Exception)>>,
     #[n(5)]
     pub(crate) failed_checks: Option<Vec<MemberNumber>>,
+    /// [`RecordedFacts::others`]; `None` if it is empty.
+    #[n(6)]
+    pub(crate) facts: Option<Vec<(MemberNumber, RoundFacts)>>,
 }
 
 impl Columns {
@@ -48,6 +53,7 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
         reasons: Vec::new(),
         exceptions: None,
         failed_checks: None,
+        facts: record.facts.as_ref().map(|facts| RecordedFacts { network: facts.network, others: Vec::new() }),
         slots: record.slots.clone(),
         ..*record
     }
@@ -63,6 +69,7 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
         reasons: record.reasons.clone(),
         exceptions: record.exceptions.clone(),
         failed_checks: record.failed_checks.clone(),
+        facts: record.facts.as_ref().map(|facts| facts.others.clone()).filter(|others| !others.is_empty()),
     }
 }
 
@@ -78,6 +85,9 @@ pub(crate) fn restore_columns(record: &mut RoundRecord, columns: Columns) {
     record.reasons = columns.reasons;
     record.exceptions = columns.exceptions;
     record.failed_checks = columns.failed_checks;
+    if let Some(facts) = &mut record.facts {
+        facts.others = columns.facts.unwrap_or_default();
+    }
 }
 
 /// Stores a round; returns the space that it takes.
@@ -214,6 +224,7 @@ pub(crate) mod tests {
             members,
             checks: None,
             failed_checks: None,
+            facts: None,
             banned: None,
             left: None,
         }
@@ -223,7 +234,8 @@ pub(crate) mod tests {
     fn exceptions_are_a_fifth_column_that_rounds_without_them_lack() {
         let row = |exceptions| {
             let (steps, presence, points, reasons) = Default::default();
-            encode(TABLE, &Columns { steps, presence, points, reasons, exceptions, failed_checks: None }).unwrap()
+            encode(TABLE, &Columns { steps, presence, points, reasons, exceptions, failed_checks: None, facts: None })
+                .unwrap()
         };
         assert_eq!(row(None), [0x84, 0x80, 0x40, 0x80, 0x80]);
         assert_eq!(

@@ -10,6 +10,7 @@ use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::policies::decide::Slot;
+use kernel::round::blame::ExcuseKind;
 use kernel::{RoundId, Seat, State};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -184,7 +185,12 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
 
 /// Failures that give no strike because other services show their cause too. In suspect rounds, another alert applies.
 fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<Alert> {
-    let excused = queue.iter().enumerate().filter(|(at, node)| checks.excused.get(*at) && state.has_common_cause(node));
+    if state.meta.suspect {
+        return None;
+    }
+    let has_common_cause =
+        |node| state.members.get(node).is_some_and(|member| state.facts_of(member).has_excuse(ExcuseKind::CommonCause));
+    let excused = queue.iter().enumerate().filter(|(_, node)| has_common_cause(node));
     let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
     let (count, example) = (verdicts.len(), reason_clause(state, checks, commonest(&verdicts)?));
     Some(AlertCode::ChecksExcused.alert(

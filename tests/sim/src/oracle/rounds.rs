@@ -187,7 +187,7 @@ impl World {
         let round = record.round;
         let hot = &self.oracle.state.members[&node].hot;
         let (standing, strikes, earned) = (hot.standing, hot.strikes, hot.earned);
-        let hot_debug = (hot.last_pinged_by, hot.excused_absence_rounds);
+        let hot_debug = (hot.last_pinged_by, hot.absence);
         let at = self.oracle.followers[&node];
         let name = format!("follower {at} ({})", node.short());
         self.oracle.ledger.earn(node, row.points);

@@ -5,20 +5,16 @@ fn merged(mode: &str, seats: &[&str]) -> Report {
 }
 
 fn merged_partials(mode: &str, partials: &[PartialReport]) -> Report {
-    let mut state = fixture::state(partials.len() as u8, partials[0].rtt.len() as u8);
-    state.meta.level = FeatureLevel::FIVE;
-    state.meta.settings.set("checks.mode", mode).unwrap();
-    state.slot_mut(Slot::Check).row.active = Some(policy("check"));
-    merge::merge(&state, &fixture::OPEN, &state.queue, partials)
+    merged_at(FeatureLevel::NEWEST, mode, partials)
 }
 
 #[test]
 fn under_enforce_a_member_is_up_only_if_it_answers_and_passes() {
     let seats = ["pffffvsm-", "-pvf-v-m-"];
     let report = merged("enforce", &seats);
-    assert_eq!(presence_letters(&report), "uu?dd??dd");
+    assert_eq!(presence_letters(&report), "uuddd??dd");
     let failed: Vec<_> = (0..9).filter(|at| report.facts[*at] & fact::FAILED_CHECK != 0).collect();
-    assert_eq!(failed, [3, 4]);
+    assert_eq!(failed, [2, 3, 4]);
 
     let (observed, off) = (merged("observe", &seats), merged("off", &seats));
     assert_eq!(presence_letters(&off), "uuuuuuudd");
@@ -33,23 +29,6 @@ fn a_super_without_results_or_with_those_of_a_replaced_check_harms_nobody() {
     for partial in [replaced, partial_from(0, "ss")] {
         assert_eq!(presence_letters(&merged_partials("enforce", &[partial])), "??");
     }
-}
-
-#[test]
-fn a_super_that_fails_most_checks_makes_the_round_suspect_only_where_no_other_decides() {
-    for (seats, causes) in [
-        (["fff-------", "---ppppppp"], cause::CHECKS),
-        (["ffffffffff", "pppppppppp"], 0),
-        (["ffffffffff", "fppppppppp"], 0),
-        (["ffffffffff", "-ppppppppp"], cause::CHECKS),
-        (["ffp-------", "---ppppppp"], 0),
-        (["f---------", "-ppppppppp"], 0),
-        (["ffffffffff", "ffffffffff"], cause::CHECKS | cause::MISSING),
-    ] {
-        assert_eq!(merged("enforce", &seats).guard_result.causes, causes, "{seats:?}");
-        assert_eq!(merged("observe", &seats).guard_result.causes, 0, "{seats:?}");
-    }
-    assert_eq!(merged("enforce", &["ffffff", "f-----", "-ppppp"]).guard_result.causes, cause::CHECKS);
 }
 
 #[test]

@@ -1,52 +1,49 @@
-//! The pool's own rule, from feature level 6 on.
+//! Which members get traffic.
 
 use super::*;
-use crate::checks::pool::{OldCause, PASS_ROUNDS, STEADY_ROUNDS};
-use crate::round::Indexed;
+use crate::checks::damping::STEADY_ROUNDS;
+use crate::checks::pool::PASS_ROUNDS;
 use crate::{Genesis, Restore, Super};
 
-const V4: Ip = Ip::V4([127, 0, 0, 1]);
-const V6: Ip = Ip::V6([1; 16]);
-
 impl World {
-    /// A cluster whose pool had all members when its level rose.
-    fn with_pool(mode: &str, members: &str) -> Self {
+    /// A cluster with rounds of 1 s, whose members have passed.
+    pub(crate) fn with_pool(mode: &str, members: &str) -> Self {
         let mut world = Self::with_checks(mode, members);
+        world.measure_times();
         world.check_round(&"p".repeat(members.len()));
-        world.raise_level(FeatureLevel::SIX);
         assert_eq!(world.pool_state(), (members.into(), None));
         world
     }
 
-    fn pool_state(&self) -> (String, Option<OldCause>) {
-        (self.pooled(), self.state.old_pool().map(|old| old.cause))
+    /// The number of passes after which all members are listed.
+    fn rounds_to_return(&mut self) -> u64 {
+        let members = self.state.queue.len();
+        (1..100)
+            .find(|_| self.check_round(&"p".repeat(members)).reply.is_ok() && self.pooled().len() == members)
+            .unwrap()
     }
 
-    /// Settles a round with the [letters](checked) of several supers. The second one checks the first member at `V6`.
-    fn check_by(&mut self, seats: &[&str]) -> Outcome {
-        let mut partials: Vec<_> = seats.iter().zip(0..).map(|(letters, seat)| checked(seat, letters)).collect();
-        if let Some(checks) = partials.get_mut(1).and_then(|partial| partial.checks.as_mut()) {
-            let is_published = self.state.members[&node("A")].profile.endpoint().unwrap().address().starts_with('[');
-            checks.unpublished.extend((!is_published).then_some(0));
-            checks.columns.addresses = Some(vec![Indexed { index: 0, value: V6 }]);
-        }
-        self.settle_partials(&partials)
+    fn restore_own_state(&mut self) {
+        let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
+        let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::NEWEST };
+        self.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     }
 }
 
+fn refused() -> CheckResult {
+    HostReason::Refused.with(80).into()
+}
+
 #[test]
-fn a_failure_removes_a_member_at_once_even_if_doubt_spares_the_strike() {
+fn a_failure_removes_a_member_at_once_even_if_it_is_excused() {
     let mut world = World::with_pool("enforce", "ABC");
     world.check_by(&["pfp", "vvv"]);
     assert_eq!((world.pool_state(), world.state.members[&node("B")].hot.strikes), (("AC".into(), None), 0));
-    world.check_round("ptp");
-    world.check_round("ppt");
-    assert_eq!(world.pooled(), "AB");
 }
 
 #[test]
 fn no_unknown_keeps_a_member_for_long_and_a_steady_pool_writes_nothing() {
-    for unknown in ["pvp", "psp"] {
+    for unknown in ["pvp", "psp", "ptp"] {
         let mut world = World::with_pool("observe", "ABC");
         let profiles = |outcome: Outcome| outcome.writes.iter().filter(|w| matches!(w, RowWrite::Profile(..))).count();
         assert_eq!(["ppp", "vvv", "ppp"].map(|letters| profiles(world.check_round(letters))), [0; 3]);
@@ -71,19 +68,71 @@ fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
         }
         assert_eq!(world.state.old_pool().unwrap().since, since);
         world.check_round("fvp");
+        assert_eq!(world.pool_state(), ("BC".into(), Some(OldCause::Unchecked)));
+        world.check_round("ffp");
         assert_eq!(world.pool_state(), ("C".into(), None));
     }
 }
 
 #[test]
-fn an_old_pool_loses_single_failures_and_those_that_an_operator_accepts() {
+fn an_old_pool_loses_the_failures_that_an_operator_accepts() {
     let mut world = World::with_pool("enforce", "ABCD");
-    world.check_round("uvvv");
-    assert_eq!(world.pool_state(), ("BCD".into(), Some(OldCause::Unchecked)));
     world.check_round("ffff");
     world.operate("", Operation::AcceptRound).reply.unwrap();
     world.check_round("ffff");
     assert_eq!(world.pool_state(), (String::new(), None));
+}
+
+#[test]
+fn a_lone_failure_leaves_a_pool_that_nobody_else_could_check() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    world.check_round("fvvv");
+    assert_eq!(world.pool_state(), ("BCD".into(), Some(OldCause::Unchecked)));
+}
+
+#[test]
+fn mirrors_that_kept_up_stay_while_their_origin_stops_and_one_that_refuses_leaves() {
+    for mode in ["observe", "enforce"] {
+        let mut world = World::with_pool(mode, "ABCD");
+        for now in 0..60 {
+            world.struck_by_ages([now, now + 5, now + 10, now + 15]);
+            assert_eq!(world.pool_state(), ("ABCD".into(), (now > 15).then_some(OldCause::AllFailed)), "{now}");
+            let old = world.state.pool().iter().filter(|entry| entry.is_old).count();
+            assert_eq!(old, [0, 5, 10, 15].iter().filter(|lag| now + *lag > LIMIT).count());
+        }
+        world.struck([refused(), measured(AGE, 65), measured(AGE, 70), measured(AGE, 75)]);
+        assert_eq!(world.pooled(), "BCD");
+        world.struck_by_ages([900, 66, 71, 76]);
+        assert_eq!(world.pooled(), "BCD", "a mirror that is far behind has not kept up");
+        world.check_consistency();
+    }
+}
+
+#[test]
+fn an_outage_that_begins_within_a_round_does_not_shrink_the_pool() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    world.check_round("fffp");
+    assert_eq!(world.pooled(), "D");
+    world.check_round("ffff");
+    assert_eq!(world.pool_state(), ("ABCD".into(), Some(OldCause::AllFailed)));
+}
+
+#[test]
+fn services_without_a_reply_stay_only_while_none_replies() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    world.struck([refused(); 4]);
+    assert_eq!(world.pool_state(), ("ABCD".into(), Some(OldCause::AllFailed)));
+    world.struck([refused(), refused(), refused(), NOT_FOUND.into()]);
+    assert_eq!(world.pooled(), "");
+}
+
+#[test]
+fn a_service_that_was_broken_before_an_outage_does_not_return_with_it() {
+    let mut world = World::with_pool("observe", "ABCD");
+    for letters in ["fppp", "fppp", "fppp", "ffff"] {
+        world.check_round(letters);
+    }
+    assert_eq!(world.pooled(), "BCD");
 }
 
 #[test]
@@ -115,24 +164,14 @@ fn a_member_is_listed_at_an_address_that_passes() {
     assert_eq!(address(&world), "127.0.0.1:8000", "the last hello does not decide");
     world.check_by(&["ppp", "ppp"]);
     assert_eq!(address(&world), "127.0.0.1:8000");
-    world.check_by(&["fpp", "ppp"]);
+    // A refused connection is no wrong sample.
+    let mut partials = [checked(0, "fpp"), checked(1, "ppp")];
+    partials[0].checks.as_mut().unwrap().columns.set(0, refused());
+    let checks = partials[1].checks.as_mut().unwrap();
+    checks.unpublished = vec![0];
+    checks.columns.addresses = Some(vec![Indexed { index: 0, value: V6 }]);
+    world.settle_partials(&partials);
     assert_eq!(address(&world), "[101:101:101:101:101:101:101:101]:8000");
-}
-
-#[test]
-fn a_failure_in_the_other_address_family_alone_gives_no_strike_for_a_week() {
-    let mut world = World::with_pool("enforce", "ABC");
-    let presence_after = |world: &mut World, seats: [&str; 2]| {
-        world.check_by(&seats);
-        assert_eq!(world.pooled(), "BC");
-        world.state.members[&node("A")].hot.presence
-    };
-    for _ in 0..5 {
-        assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Unknown);
-    }
-    assert_eq!(presence_after(&mut world, ["fpp", "fpp"]), Presence::Down);
-    common_causes::change_meta(&mut world, |meta| meta.settings.interval_ms = 2 * 86_400_000);
-    assert_eq!(presence_after(&mut world, ["-pp", "fpp"]), Presence::Down);
 }
 
 #[test]
@@ -149,28 +188,60 @@ fn a_report_names_the_addresses_of_failures_and_of_passes_elsewhere() {
 }
 
 #[test]
-fn a_member_with_wrong_replies_waits_longer_after_each_relapse() {
+fn a_member_waits_longer_after_each_failure_of_any_kind() {
+    let failures: [fn(&mut World); 4] = [
+        |world| drop(world.check_round("fpp")),
+        |world| drop(world.struck([refused()])),
+        |world| drop(world.check_round("mpp")),
+        // Another super's sample passes.
+        |world| drop(world.settle_partials(&[checked(0, "ppp"), checked(1, "fpp")])),
+    ];
+    for fail in failures {
+        let mut world = World::with_pool("observe", "ABC");
+        let wait = |world: &mut World| {
+            fail(world);
+            world.rounds_to_return()
+        };
+        assert_eq!([(); 4].map(|()| wait(&mut world)), [1, 4, 16, STEADY_ROUNDS]);
+        world.check_round("ppp");
+        assert_eq!(wait(&mut world), 1, "old failures are forgotten");
+    }
+}
+
+#[test]
+fn a_wait_is_limited_in_time() {
     let mut world = World::with_pool("observe", "ABC");
-    let rounds_to_return = |world: &mut World| {
-        world.check_round("fpp");
-        (1..100).find(|_| world.check_round("ppp").reply.is_ok() && world.pooled() == "ABC").unwrap()
-    };
-    assert_eq!([(); 4].map(|()| rounds_to_return(&mut world)), [1, 4, 16, STEADY_ROUNDS]);
-    world.check_round("ppp");
-    assert_eq!(rounds_to_return(&mut world), 1, "old failures are forgotten");
-    world.check_round("fpp");
-    world.check_round("pvv");
-    assert_eq!(world.pooled(), "BC");
-    world.check_round("pff");
-    assert_eq!(world.pooled(), "A", "it is better than an empty pool");
+    world.change_meta(|meta| meta.settings.interval_ms = 900_000);
+    assert_eq!([(); 4].map(|()| (world.check_round("fpp"), world.rounds_to_return()).1), [1, 4, 4, 4]);
+}
+
+#[test]
+fn a_failure_that_all_share_is_no_relapse() {
+    let mut world = World::with_pool("enforce", "ABCDEF");
+    for _ in 0..4 {
+        // The first and the last failures are alone in their rounds.
+        for letters in ["fppppp", "ffffff", "ffffff", "pppppf"] {
+            world.check_round(letters);
+        }
+        assert_eq!(world.rounds_to_return(), 1);
+        world.settle_partials(&[checked(0, "pppppp"), checked(1, "ffffff")]);
+        assert_eq!(world.pooled(), "ABCDEF", "one super with wrong replies only");
+    }
+}
+
+#[test]
+fn one_steady_member_does_not_displace_those_that_wait() {
+    let mut world = World::with_pool("observe", "ABC");
+    for letters in ["fpp", "pfp", "fpp", "pfp", "fpp", "pfp", "ppp"] {
+        world.check_round(letters);
+    }
+    assert_eq!(world.pooled(), "ABC");
 }
 
 #[test]
 fn a_restored_pool_stays_one_while_all_fail() {
     let mut world = World::with_pool("observe", "AB");
-    let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
-    let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::SIX };
-    world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
+    world.restore_own_state();
     world.declare("A", service(8_000)).reply.unwrap();
     world.declare("B", service(8_001)).reply.unwrap();
     world.check_round("");
@@ -179,19 +250,30 @@ fn a_restored_pool_stays_one_while_all_fail() {
 }
 
 #[test]
-fn a_restore_keeps_the_pool_as_an_old_one() {
-    let mut of_earlier_release = World::with_checks("enforce", "ABC");
+fn a_pass_from_before_a_restore_is_not_current() {
+    let mut of_earlier_release = World::with_checks_at(FeatureLevel::FIVE, "enforce", "ABC");
     of_earlier_release.check_round("ppp");
     for mut world in [World::with_pool("enforce", "ABC"), of_earlier_release] {
         world.apply(Command::Leave(Leave { node: node("C"), now_ms: world.now_ms })).reply.unwrap();
-        let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
-        let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: 0, level: FeatureLevel::SIX };
-        world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
-        assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+        world.restore_own_state();
         world.declare("A", service(8_000)).reply.unwrap();
         world.check_round("");
-        assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
-        (1..PASS_ROUNDS).for_each(|_| drop(world.check_round("p")));
+        for _ in 0..PASS_ROUNDS {
+            assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+            world.check_round("p");
+        }
         assert_eq!(world.pool_state(), ("A".into(), None));
     }
+}
+
+#[test]
+fn a_pass_from_before_a_restart_is_not_current() {
+    let mut world = World::with_pool("enforce", "ABC");
+    let after_restart = |world: &mut World, letters| {
+        world.settle_partial(PartialReport { open_since_ms: 77, ..checked(0, letters) });
+        world.pool_state()
+    };
+    assert_eq!(after_restart(&mut world, "p--"), ("ABC".into(), Some(OldCause::Unchecked)));
+    assert_eq!(after_restart(&mut world, "pp-"), ("ABC".into(), Some(OldCause::Unchecked)));
+    assert_eq!(after_restart(&mut world, "ppp"), ("ABC".into(), None));
 }

@@ -27,7 +27,7 @@ fn a_failing_service_leaves_the_pool_is_not_paid_and_is_banned_with_the_reason()
     let earned = world.state.members[&node("B")].hot.earned;
     world.check_round("pfp");
     assert!(world.pooled() == "AC" && world.state.members[&node("B")].has_answered());
-    let writes = (0..3).flat_map(|_| world.check_round("pfp").writes).collect::<Vec<_>>();
+    let writes = (0..5).flat_map(|_| world.check_round("pfp").writes).collect::<Vec<_>>();
     let member = &world.state.members[&node("B")];
     assert_eq!((member.hot.standing, member.hot.earned), (Standing::Banned, earned));
     assert!(!member.is_missing_despite_ban(&world.state.meta));
@@ -49,37 +49,6 @@ fn void_checks_and_suspect_rounds_change_neither_pool_nor_strikes() {
 }
 
 #[test]
-fn unconfirmed_failures_leave_the_pool_and_are_excused_twice() {
-    let mut world = World::with_checks("enforce", "ABC");
-    world.check_round("ppp");
-    let rounds = ["upp", "uuu", "upp", "upp", "ppp", "upp", "fpp", "upp"].map(|letters| {
-        world.check_round(letters);
-        (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect, world.pooled().len())
-    });
-    let (down, unknown) = ((0, false, 2), (2, false, 2));
-    assert_eq!(rounds, [unknown, (0, true, 2), unknown, down, (1, false, 3), unknown, down, down]);
-}
-
-#[test]
-fn an_unconfirmed_failure_is_always_excused_after_a_suspect_round() {
-    let mut world = World::with_checks("enforce", "ABCDEF");
-    world.check_round("pppppp");
-    let rounds = ["fppppp", "uuuuuu", "uppppp", "uppppp"].map(|letters| {
-        world.check_round(letters);
-        (world.state.members[&node("A")].hot.presence.code(), world.state.meta.suspect)
-    });
-    assert_eq!(rounds, [(0, false), (0, true), (2, false), (0, false)]);
-}
-
-#[test]
-fn a_reply_that_cannot_be_judged_gives_no_strike_and_no_place_in_the_pool() {
-    let mut world = World::with_checks("enforce", "ABC");
-    world.check_round("ppp");
-    world.check_round("tpp");
-    assert_eq!((world.pooled(), world.state.members[&node("A")].hot.strikes), ("BC".into(), 0));
-}
-
-#[test]
 fn a_goodbye_or_a_ban_leaves_the_pool_at_once() {
     let mut world = World::with_checks("enforce", "ABC");
     world.check_round("ppp");
@@ -92,17 +61,17 @@ fn a_goodbye_or_a_ban_leaves_the_pool_at_once() {
 
 #[test]
 fn the_pool_lists_only_the_endpoint_that_was_checked() {
-    let mut world = World::with_checks("observe", "ABC");
-    world.check_round("ppp");
+    let mut world = World::with_pool("observe", "ABC");
     world.declare("A", service(9_000)).reply.unwrap();
-    world.apply(Command::Join(Join { ip: Ip::V4([127, 0, 0, 2]), service: service(8_001), ..world.join("B") }));
-    assert_eq!(world.pooled(), "C");
+    assert_eq!(world.pooled(), "BC");
     world.check_round("ppp");
-    assert_eq!(world.pooled(), "C", "this round may have opened before the changes");
+    assert_eq!(world.pooled(), "BC", "this round may have opened before the change");
     let mut partial = checked(0, "ppp");
-    partial.checks.as_mut().unwrap().unpublished = vec![1];
+    partial.checks.as_mut().unwrap().unpublished = vec![0];
     world.settle_partial(partial);
-    assert_eq!(world.pooled(), "AC");
+    assert_eq!(world.pooled(), "BC", "it passed at an address that the report does not name");
+    world.check_round("ppp");
+    assert_eq!(world.pooled(), "ABC");
 }
 
 #[test]

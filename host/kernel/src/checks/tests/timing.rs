@@ -61,25 +61,6 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
 }
 
 #[test]
-fn inconclusive_replies_in_a_row_are_void_if_the_members_had_passed() {
-    let mut world = World::with_checks("enforce", "ABCDE");
-    let count = |world: &World, wanted: Verdict| {
-        let mut walk = walk(world, 1);
-        for verdict in [PASSED, UNCERTAIN, PASSED, UNCERTAIN, UNCERTAIN] {
-            let (_, position) = next_check(&mut walk);
-            walk.record(position, CheckResult { verdict, duration_us: 1 });
-        }
-        let now_us = walk.next_due_us();
-        walk.finish(now_us, |_| true).columns.results().filter(|result| result.verdict == wanted).count()
-    };
-    assert_eq!(count(&world, UNCERTAIN), 3);
-    world.check_round("ppppp");
-    assert_eq!(count(&world, HostReason::Busy.into()), 2);
-    world.raise_level(FeatureLevel::SIX);
-    assert_eq!((count(&world, UNCERTAIN), count(&world, HostReason::Inconclusive.into())), (1, 2));
-}
-
-#[test]
 fn a_timeout_is_void_if_many_short_delays_of_the_super_used_up_the_time() {
     let world = World::with_checks("enforce", "A");
     let (timeout, void) = (Verdict::from(HostReason::Timeout), Verdict::from(HostReason::Busy));
@@ -113,25 +94,11 @@ fn checks_without_a_result_at_the_end_are_void_where_the_member_is_connected() {
 }
 
 #[test]
-fn a_failure_is_confirmed_between_two_passes() {
-    let mut world = World::with_checks("enforce", "ABCDEFGH");
-    // In a first round nobody has passed before, so other failures are no sign of an outage.
-    for (expected, is_first) in [("u-f-ff-u", true), ("u-f-uu-u", false)] {
-        assert_eq!(world.pooled().is_empty(), is_first);
-        let (mut walk, mut order) = (walk(&world, 1), Vec::new());
-        for letter in expected.chars() {
-            let (_, position) = next_check(&mut walk);
-            walk.record(
-                position,
-                CheckResult { verdict: if letter == '-' { PASSED } else { NOT_FOUND }, duration_us: 1 },
-            );
-            order.push((position, letter == 'u'));
-        }
-        order.sort_unstable();
-        let unconfirmed: Vec<_> =
-            order.into_iter().filter(|(_, is_unconfirmed)| *is_unconfirmed).map(|(at, _)| at).collect();
-        let now_us = walk.next_due_us();
-        assert_eq!(walk.finish(now_us, |_| true).unconfirmed, unconfirmed);
-        world.check_round("pppppppp");
+fn failures_are_unconfirmed_only_for_a_leader_of_an_earlier_level() {
+    for (level, expected) in [(FeatureLevel::SIX, vec![0]), (FeatureLevel::NEWEST, vec![])] {
+        let mut walk = walk(&World::with_checks_at(level, "enforce", "A"), 1);
+        let (now_us, position) = next_check(&mut walk);
+        walk.record(position, CheckResult { verdict: NOT_FOUND, duration_us: 1 });
+        assert_eq!(walk.finish(now_us, |_| true).unconfirmed, expected);
     }
 }

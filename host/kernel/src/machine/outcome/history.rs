@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckCounts;
+use crate::members::facts::RecordedFacts;
 use crate::points::ledger::Account;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::GuardResult;
@@ -75,7 +76,7 @@ pub struct RoundRecord {
     /// `None` if checks were off.
     #[n(19)]
     pub checks: Option<CheckCounts>,
-    /// The members that answered and were down by their check, ascending; `None` if there are none.
+    /// The members that answered and failed an enforced check, ascending; `None` if there are none.
     #[n(20)]
     pub failed_checks: Option<Vec<MemberNumber>>,
     /// Number of banned members that were not in the round's queue, without retired and expelled ones. `None` if there are
@@ -85,6 +86,9 @@ pub struct RoundRecord {
     /// Like `banned`, for the members that had left the queue without a ban, and from feature level 6.
     #[n(22)]
     pub left: Option<u32>,
+    /// `None` below feature level 7. Read it with [`RoundRecord::facts_of`] and [`RoundRecord::network_conditions`].
+    #[n(23)]
+    pub facts: Option<RecordedFacts>,
 }
 
 /// A slot's part in a settled round.

@@ -230,7 +230,8 @@ impl State {
         let takes_wallet = owner.key.as_ref().is_some_and(|owner| owner.is_accepted);
         // No super has pinged the new key, so its absence is excused while it connects. A dead member stays dead.
         if member.hot.trusted_up {
-            (member.hot.last_pinged_by, member.hot.excused_absence_rounds) = (0, 0);
+            member.hot.last_pinged_by = 0;
+            member.hot.absence = crate::members::Absence::NONE;
         }
         fx.writes.push(RowWrite::Profile(old, None));
         fx.store_profile(new, &member);

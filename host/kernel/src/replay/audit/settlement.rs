@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 
 use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
+use crate::legacy::first_merge;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{FaultKind, Policy, Slot};
 use crate::policies::inflate_delta;
-use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, cause, fact, merge};
-use crate::{Answer, BasisPoints, Digest, FeatureLevel, NodeId, RoundId, Settle, SlotDecision, Standing, State};
+use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, merge};
+use crate::{Answer, Digest, FeatureLevel, NodeId, RoundId, Settle, SlotDecision, Standing, State};
 
 /// The part of the state after a settlement that the partial reports of later rounds refer to.
 #[derive(Clone, Debug)]
@@ -84,7 +85,8 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
     check_holdings(base, &partials)?;
     let derived = merge::merge(state, &open, &base.queue, &partials);
     if derived == settle.report
-        || !state.has_level(FeatureLevel::TWO) && merge_by_first_rules(state, &open, base, partials) == settle.report
+        || !state.has_level(FeatureLevel::TWO)
+            && first_merge::merge(state, &open, &base.queue, partials) == settle.report
     {
         return Ok(());
     }
@@ -100,22 +102,6 @@ fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
         let subject = format!("digest of the balances that the supers signed after round {}", base.round);
         Err(Difference::new(&subject, recorded, derived))
     })
-}
-
-/// The report as release 0.1.0 and early builds of 0.2.0 merged it. They knew no unconfirmed silence, and their guard
-/// had no rule for the loss of nearly all members.
-fn merge_by_first_rules(state: &State, open: &OpenRound, base: &Base, mut partials: Vec<PartialReport>) -> Report {
-    for facts in partials.iter_mut().flat_map(|partial| &mut partial.facts) {
-        facts.value &= !fact::UNCONFIRMED;
-    }
-    let mut report = merge::merge(state, open, &base.queue, &partials);
-    let (result, settings) = (&mut report.guard_result, &state.meta.settings);
-    let share = BasisPoints(u32::try_from(settings.suspect_share_bp).unwrap_or(u32::MAX));
-    let missing = u64::from(result.missing);
-    if missing < settings.suspect_min || !share.reached_by(missing, result.trusted_up.into()) {
-        result.causes &= !cause::MISSING;
-    }
-    report
 }
 
 fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Compared {

@@ -218,6 +218,7 @@ impl TraceCluster {
             seats: vec![seat],
             guard_result: GuardResult::default(),
             checks: None,
+            excuses: None,
         };
         report.guard_result = guard::evaluate(&report, state);
         report

@@ -5,7 +5,11 @@ use proptest::prelude::*;
 use super::*;
 use crate::Signature;
 use crate::base::limits::SEATS;
+use crate::members::{Absence, QueueState};
+use crate::round::Presence;
 use crate::round::fixture::{OPEN, node, partial, partial_from, presence_letters, requeue, row, sign, state};
+use crate::round::grace::reconnect_rounds;
+use crate::{Settings, Standing};
 
 fn merged(state: &State, letters: &[&str]) -> Report {
     let partials: Vec<PartialReport> =
@@ -83,12 +87,11 @@ fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
     // Three grace periods, but at least ten rounds: load alone can extend a grace period for that long.
     assert_eq!((reconnect_rounds(3), reconnect_rounds(4)), (10, 12));
     for (i, (last_pinged_by, excused_absence_rounds)) in
-        [(0b01, 0), (0b01, 1), (0b01, 9), (0b01, 10), (0b100, 10), (0, crate::members::ABSENCE_COUNTED)]
-            .into_iter()
-            .enumerate()
+        [(0b01, 0), (0b01, 1), (0b01, 9), (0b01, 10), (0b100, 10), (0, Absence::Counted.code())].into_iter().enumerate()
     {
         let hot = &mut state.members.get_mut(&node(i as u8)).unwrap().hot;
-        (hot.last_pinged_by, hot.excused_absence_rounds) = (last_pinged_by, excused_absence_rounds);
+        hot.last_pinged_by = last_pinged_by;
+        hot.absence = Absence::from_code(excused_absence_rounds);
     }
     assert_eq!(presence_letters(&merged(&state, &["------", "------", "------"])), "d??ddd");
     state.meta.seats[2].grace_until = RoundId(9);
@@ -103,7 +106,8 @@ fn a_reconnecting_member_is_excused_by_any_grace_for_a_limited_time() {
 fn an_absence_counts_if_its_super_has_been_open_for_long_enough() {
     let mut state = state(2, 1);
     let hot = &mut state.members.get_mut(&node(0)).unwrap().hot;
-    (hot.last_pinged_by, hot.excused_absence_rounds) = (0b01, crate::members::ABSENCE_COUNTED);
+    hot.last_pinged_by = 0b01;
+    hot.absence = Absence::Counted;
     state.meta.seats[0].grace_until = RoundId(10);
     assert_eq!(presence_letters(&merged(&state, &["-", "-"])), "d");
     state.meta.seats[1].grace_until = RoundId(10);
@@ -341,7 +345,7 @@ proptest! {
         for i in 0..10_u8 {
             let hot = &mut state.members.get_mut(&node(i)).unwrap().hot;
             hot.last_pinged_by = last_pingers[usize::from(i)];
-            hot.excused_absence_rounds = excused_absence_rounds[usize::from(i)];
+            hot.absence = Absence::Excused(excused_absence_rounds[usize::from(i)]);
             hot.queue_state = match queue_states[usize::from(i)] {
                 1 => QueueState::Out,
                 3 => QueueState::Leaving,
@@ -378,10 +382,10 @@ proptest! {
             };
             let (seen, missed, void, absent) = (seats_with('s'), seats_with('m'), seats_with('v'), seats_with('-'));
             let last_pingers: BTreeSet<u8> = (0..8)
-                .filter(|seat| hot.excused_absence_rounds > 0 || hot.last_pinged_by & (1 << seat) != 0)
+                .filter(|seat| hot.absence.code() > 0 || hot.last_pinged_by & (1 << seat) != 0)
                 .collect();
             let in_grace: BTreeSet<u8> = (0..seats).filter(|seat| grace[usize::from(*seat)]).collect();
-            let is_excused = hot.excused_absence_rounds < 10
+            let is_excused = hot.absence.code() < 10
                 && (hot.last_pinged_by == 0 || !last_pingers.is_disjoint(&in_grace));
             let expected = if !seen.is_empty() {
                 Presence::Up

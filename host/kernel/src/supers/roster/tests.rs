@@ -1,7 +1,7 @@
 use alloc::vec;
 
 use super::*;
-use crate::members::ABSENCE_COUNTED;
+use crate::members::Absence;
 use crate::round::{OpenRound, SeatReport, fact};
 use crate::scripts::world::{SimulatedRound, World, node, policy};
 use crate::{Command, NodeId, Outcome, Settings, testing};
@@ -134,42 +134,41 @@ fn bits_of_a_removed_seat_are_cleared_after_its_grace_or_when_the_seat_is_needed
 #[test]
 fn excused_absences_are_counted_until_a_super_pings_the_member() {
     let mut world = cluster();
-    let excused_absence_rounds =
-        |world: &World| world.state.members.values().map(|m| m.hot.excused_absence_rounds).collect::<Vec<_>>();
+    let absences = |world: &World| world.state.members.values().map(|m| m.hot.absence).collect::<Vec<_>>();
     let round = |world: &mut World, observed: SimulatedRound, pinged: [u8; 2], facts: [u16; 2]| {
         let mut settle = world.settlement(&observed);
         (settle.report.pinged, settle.report.facts) = (pinged.to_vec(), facts.to_vec());
         world.apply(Command::Settle(Box::new(settle)));
-        excused_absence_rounds(world)
+        absences(world)
     };
     let both = || [node("A"), node("B")].into();
     let absent = [fact::ABSENT; 2];
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), ..SimulatedRound::default() }, [0, 0], absent),
-        [1, 1]
+        [1, 1].map(Absence::Excused)
     );
     // A suspect round does not count.
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), causes: 2, ..SimulatedRound::default() }, [0, 0], absent),
-        [1, 1]
+        [1, 1].map(Absence::Excused)
     );
     // Only B is absent. A is unknown for another reason.
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), ..SimulatedRound::default() }, [0, 0], [0, fact::ABSENT]),
-        [1, 2]
+        [1, 2].map(Absence::Excused)
     );
     // A is pinged again. The absence of B is no longer excused, so B stays marked until a super pings it.
     assert_eq!(
         round(&mut world, SimulatedRound { down: [node("B")].into(), ..SimulatedRound::default() }, [1, 0], absent),
-        [0, ABSENCE_COUNTED]
+        [Absence::NONE, Absence::Counted]
     );
     assert_eq!(
         round(&mut world, SimulatedRound { unknown: both(), ..SimulatedRound::default() }, [0, 0], absent),
-        [1, ABSENCE_COUNTED]
+        [Absence::Excused(1), Absence::Counted]
     );
     assert_eq!(
         round(&mut world, SimulatedRound { down: both(), ..SimulatedRound::default() }, [1, 1], [fact::MISSED; 2]),
-        [0, 0]
+        [0, 0].map(Absence::Excused)
     );
 }
 

@@ -1,0 +1,58 @@
+//! Keeps a member that fails again and again out of the [pool](super::pool) for longer each time. A flapping port, or a
+//! check that samples the files of a partial mirror, would otherwise reload the balancers in every round.
+
+use minicbor::{Decode, Encode};
+
+use crate::{RoundId, Settings};
+
+/// After this many rounds without a failure, a member's earlier ones are forgotten. No wait has more rounds.
+pub const STEADY_ROUNDS: u64 = 64;
+/// Longest wait, ms.
+pub const MAX_WAIT_MS: u64 = 3_600_000;
+
+/// The recent failures of a member that the other members did not share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Damping {
+    /// Number of times that it passed again after such a failure.
+    #[n(0)]
+    pub(crate) recoveries: u8,
+    /// The round of the last of these passes.
+    #[n(1)]
+    pub(crate) recovered: RoundId,
+    /// Whether it has failed since. That counts only at its next pass, because a failure can turn out to be shared.
+    #[n(2)]
+    pub(crate) is_failing: bool,
+}
+
+impl Damping {
+    pub(super) fn after_pass(before: Option<Self>, round: RoundId) -> Option<Self> {
+        let before = before?;
+        if before.is_failing {
+            return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, is_failing: false });
+        }
+        if round.since(before.recovered) >= STEADY_ROUNDS {
+            return None;
+        }
+        Some(before)
+    }
+
+    pub(super) fn after_own_failure(before: Option<Self>) -> Option<Self> {
+        Some(Self { is_failing: true, ..before.unwrap_or_default() })
+    }
+
+    pub(super) fn after_shared_failure(before: Option<Self>) -> Option<Self> {
+        before.filter(|before| before.recoveries > 0).map(|before| Self { is_failing: false, ..before })
+    }
+
+    /// The first round in which it may be listed again: the 1st, 4th, 16th or 64th since its recovery.
+    pub(crate) fn return_round(self, settings: &Settings) -> RoundId {
+        let rounds = 4_u64.saturating_pow(self.recoveries.saturating_sub(1).into());
+        let longest = STEADY_ROUNDS.min(MAX_WAIT_MS / settings.interval_ms.max(1));
+        self.recovered.plus(rounds.min(longest).saturating_sub(1))
+    }
+
+    /// Whether a member with this record need not wait in a round.
+    pub(super) fn is_steady(damping: Option<Self>, settings: &Settings, round: RoundId) -> bool {
+        damping.is_none_or(|damping| damping.return_round(settings) <= round)
+    }
+}

@@ -1,0 +1,102 @@
+//! A service's failed checks since it last passed. [Blame](crate::round::blame) and the [pool](super::pool) both ask
+//! whether these failures are the member's own.
+
+use minicbor::{Decode, Encode};
+
+use crate::{RoundId, Settings};
+
+/// Failed checks that give no strike. An outage of all services begins and ends within a round, where it hits too few
+/// members to be recognised.
+pub const PATIENCE_ROUNDS: u8 = 2;
+
+/// Longest time in which a member may catch up after a common cause has ended, ms.
+const MAX_CATCH_UP_MS: u64 = 24 * 3_600_000;
+/// Longest time after its first failure in which a member is excused, ms.
+pub const MAX_EXCUSE_MS: u64 = 7 * MAX_CATCH_UP_MS;
+
+/// A series of failed checks. Rounds without a result do not end it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Failure {
+    /// The round of the first failure.
+    #[n(0)]
+    pub since: RoundId,
+    /// `None` unless other services have shown the same change.
+    #[n(1)]
+    pub cause: Option<CommonCause>,
+    /// Whether it has outlasted the patience without a common cause. Such a service says nothing about the others.
+    #[n(2)]
+    pub is_own: bool,
+    /// Whether an operator has decided that the failures count.
+    #[n(3)]
+    pub is_accepted: bool,
+}
+
+/// A [common cause](super::common_cause) of a member's failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum CommonCause {
+    /// It showed in the member's last check.
+    #[n(0)]
+    Showing {
+        #[n(0)]
+        since: RoundId,
+        /// The time that the check measured in that round, such as an age, ms.
+        #[n(1)]
+        measured_ms: u64,
+    },
+    /// Most others have recovered. Mirrors do so one by one, so the member has time to catch up.
+    #[n(1)]
+    Ended {
+        #[n(0)]
+        until: RoundId,
+    },
+}
+
+impl Failure {
+    pub(crate) const fn new(since: RoundId) -> Self {
+        Self { since, cause: None, is_own: false, is_accepted: false }
+    }
+
+    /// Adds a failure that most other services share.
+    pub(super) const fn add_shared(&mut self, round: RoundId, measured_ms: u64) {
+        if !self.is_shared() {
+            self.cause = Some(CommonCause::Showing { since: round, measured_ms });
+        }
+    }
+
+    /// Adds a failure that most other services do not share.
+    pub(super) fn add_lone(&mut self, round: RoundId, settings: &Settings) {
+        if let Some(CommonCause::Showing { since, measured_ms }) = self.cause {
+            // The first age that failed is about the limit, within which a working mirror synchronises.
+            let interval_ms = settings.interval_ms.max(1);
+            let lasted_ms = round.since(since).saturating_mul(interval_ms);
+            let catch_up_rounds = measured_ms.max(lasted_ms).min(MAX_CATCH_UP_MS) / interval_ms;
+            self.cause = Some(CommonCause::Ended { until: round.plus(catch_up_rounds.saturating_sub(1)) });
+        }
+        if self.common_cause_until(round).is_none() && round.since(self.since) >= PATIENCE_ROUNDS.into() {
+            self.is_own = true;
+        }
+    }
+
+    /// Whether most other services shared its last failure.
+    pub(super) const fn is_shared(&self) -> bool {
+        matches!(self.cause, Some(CommonCause::Showing { .. }))
+    }
+
+    /// The last round that a common cause explains; `None` if it does not explain `round`.
+    pub(crate) fn common_cause_until(&self, round: RoundId) -> Option<RoundId> {
+        match self.cause? {
+            CommonCause::Showing { .. } => Some(RoundId(u64::MAX)),
+            CommonCause::Ended { until } if until >= round => Some(until),
+            CommonCause::Ended { .. } => None,
+        }
+    }
+
+    /// The last round in which any excuse can apply; `None` if that is before `round`.
+    pub(crate) fn excuse_deadline(&self, settings: &Settings, round: RoundId) -> Option<RoundId> {
+        let rounds = MAX_EXCUSE_MS / settings.interval_ms.max(1);
+        if self.is_accepted || round.since(self.since) >= rounds {
+            return None;
+        }
+        Some(self.since.plus(rounds - 1))
+    }
+}

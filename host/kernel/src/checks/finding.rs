@@ -1,0 +1,126 @@
+//! What the checks of a round show about a member's place in the [pool](super::pool).
+
+use super::common_cause::{Evidence, Symptom};
+use super::damping::Damping;
+use super::report::CheckReport;
+use super::result::{CheckOutcome, CheckResult};
+use super::service::ServiceData;
+use crate::members::{Member, Profile};
+use crate::round::{Presence, Report};
+use crate::{Ip, RoundId, Seat};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// With the address for its [`Listing`](super::pool::Listing).
+    Passed(Option<Ip>),
+    /// It was working, and fails together with most others.
+    Shared(Symptom),
+    /// It failed together with most others, and these have recovered.
+    CatchingUp,
+    /// It failed alone, or is to blame for its silence.
+    Failed {
+        has_reply: bool,
+    },
+    /// It has left the queue, or has no service.
+    Gone,
+    NoResult,
+}
+
+impl Finding {
+    /// The finding for the member at a position of the queue.
+    pub(super) fn of(report: &Report, evidence: &Evidence<'_>, at: usize, member: &Member) -> Self {
+        let Some(checks) = report.checks.as_deref() else { return Self::NoResult };
+        let Some(data) = member.profile.service.as_deref() else { return Self::Gone };
+        let outcome = checks.outcome(at);
+        if outcome == CheckOutcome::Failed
+            && let Some(failure) = evidence.failure(at, member)
+        {
+            if let Some((_, result)) = evidence.witnesses(at, member).next()
+                && failure.is_shared()
+                && !failure.is_own
+            {
+                return Self::Shared(evidence.symptom(result));
+            }
+            if failure.common_cause_until(report.round).is_some() && !failure.is_own {
+                return Self::CatchingUp;
+            }
+            return Self::Failed { has_reply: checks.failures(at).any(|(_, result)| result.verdict.is_by_component()) };
+        }
+        if report.presence(at) == Presence::Down && !report.guard_result.is_suspect() {
+            return Self::Failed { has_reply: false };
+        }
+        if outcome != CheckOutcome::Passed {
+            return Self::NoResult;
+        }
+        let Some(ip) = listable_address(member, data, checks, at) else {
+            // Its listed address has failed, and it passed only at one that the supers did not report.
+            let has_failed = checks.failures(at).next().is_some();
+            return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
+        };
+        // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
+        let is_wrong_there = |(seat, result): (Seat, CheckResult)| {
+            result.verdict.is_by_component()
+                && (ip.is_none() || checks.address_of(seat, at).is_none_or(|tried| Some(tried) == ip))
+                && evidence.is_common_at(seat, at, member, result) == Some(false)
+        };
+        if checks.failures(at).any(is_wrong_there) {
+            return Self::Failed { has_reply: true };
+        }
+        Self::Passed(ip)
+    }
+
+    /// Whether the component could judge a reply of the service.
+    pub(super) fn has_reply(self) -> bool {
+        match self {
+            Self::Passed(_) | Self::CatchingUp => true,
+            Self::Shared(symptom) => symptom != Symptom::NoReply,
+            Self::Failed { has_reply } => has_reply,
+            Self::Gone | Self::NoResult => false,
+        }
+    }
+
+    /// A member's record after this finding.
+    pub(super) fn damping(self, before: Option<Damping>, round: RoundId) -> Option<Damping> {
+        match self {
+            Self::Passed(_) => Damping::after_pass(before, round),
+            Self::Shared(_) | Self::CatchingUp => Damping::after_shared_failure(before),
+            Self::Failed { .. } => Damping::after_own_failure(before),
+            Self::Gone | Self::NoResult => before,
+        }
+    }
+}
+
+/// The address for the listing of a member that has passed at some super; `None` if that pass does not list it.
+pub(crate) fn listable_address(
+    member: &Member,
+    data: &ServiceData,
+    checks: &CheckReport,
+    at: usize,
+) -> Option<Option<Ip>> {
+    let is_listed = data.listing.is_some();
+    let is_present = match member.hot.presence {
+        Presence::Up => true,
+        Presence::Unknown => is_listed,
+        Presence::Down => false,
+    };
+    // The round may have opened before the endpoint changed. Any other change than a move of the listing ends the
+    // listing.
+    let is_same_endpoint = data.since < checks.base;
+    if !is_present || !(is_same_endpoint || is_listed) {
+        return None;
+    }
+    passed_address(&member.profile, checks, at, is_same_endpoint)
+}
+
+/// Of the addresses at which a member passed, IPv4 comes first, because every client reaches it, and then the address
+/// that is published already.
+fn passed_address(profile: &Profile, checks: &CheckReport, at: usize, is_same_endpoint: bool) -> Option<Option<Ip>> {
+    let is_confirmed = is_same_endpoint && checks.confirmed.get(at);
+    if profile.approved_endpoint().is_some() {
+        return if is_confirmed { Some(None) } else { None };
+    }
+    let published = if is_confirmed { Some(profile.service_ip()) } else { None };
+    let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+    let others = passes.filter_map(|(seat, _)| checks.address_of(seat, at));
+    published.into_iter().chain(others).min_by_key(|ip| matches!(ip, Ip::V6(_))).map(Some)
+}

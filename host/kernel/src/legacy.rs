@@ -1,0 +1,18 @@
+//! The rules of judgement and of the pool that only earlier [feature levels](crate::machine::features) use.
+//!
+//! Supers follow them during a rolling upgrade, and audits and backtests when they replay old rounds. To learn today's
+//! rules, skip this folder.
+//!
+//! Invariant: their results never change.
+
+pub(crate) mod common_cause;
+pub(crate) mod facts;
+pub(crate) mod first_merge;
+pub(crate) mod guard;
+pub(crate) mod pool;
+pub(crate) mod presence;
+pub(crate) mod results;
+mod upgrade;
+
+#[cfg(test)]
+mod tests;

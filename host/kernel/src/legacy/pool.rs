@@ -1,0 +1,173 @@
+//! The pool at feature levels 5 and 6.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::checks::damping::STEADY_ROUNDS;
+use crate::checks::finding::listable_address;
+use crate::checks::pool::{Listing, OldCause, PASS_ROUNDS, Renewal};
+use crate::checks::report::CheckReport;
+use crate::checks::result::{CheckOutcome, HostReason};
+use crate::checks::service::ServiceData;
+use crate::members::{Member, Profile, QueueState};
+use crate::round::Presence;
+use crate::{Effects, Ip, RoundId, RoundRecord, State};
+
+/// The recent wrong replies of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Relapses {
+    /// Number of times that it replied wrongly again after a pass.
+    #[n(0)]
+    pub count: u8,
+    /// The round of its first pass after the last wrong reply; `None` before that pass.
+    #[n(1)]
+    pub passing_since: Option<RoundId>,
+}
+
+impl Relapses {
+    /// The first round in which a pass lists the member again: its 1st, 4th, 16th or 64th without a wrong reply.
+    fn return_round(self) -> Option<RoundId> {
+        let rounds = 4_u64.saturating_pow(self.count.into()).min(STEADY_ROUNDS);
+        Some(self.passing_since?.plus(rounds - 1))
+    }
+
+    fn after(before: Option<Self>, finding: Finding, round: RoundId) -> Option<Self> {
+        let recent = before.filter(|last| last.passing_since.is_none_or(|since| round.since(since) < STEADY_ROUNDS));
+        match finding {
+            Finding::Passed(_) => recent.map(|last| Self { passing_since: last.passing_since.or(Some(round)), ..last }),
+            Finding::Failed { is_wrong_reply: true } => {
+                let count = recent.map_or(0, |last| last.count.saturating_add(last.passing_since.is_some().into()));
+                Some(Self { count, passing_since: None })
+            }
+            Finding::Failed { .. } | Finding::Gone | Finding::Inconclusive | Finding::Unknown => recent,
+        }
+    }
+}
+
+/// What a round shows about a member's place in the pool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    /// With the address for its [`Listing`].
+    Passed(Option<Ip>),
+    /// A reply is wrong if the component has failed it.
+    Failed {
+        is_wrong_reply: bool,
+    },
+    /// It has left the queue, or is down in a trusted round without a failed check.
+    Gone,
+    /// Its own reply left a check without a result.
+    Inconclusive,
+    Unknown,
+}
+
+impl Finding {
+    /// The finding for the member at a position of the queue, whose presence is that of this round.
+    fn of(member: &Member, data: &ServiceData, checks: &CheckReport, at: usize, is_trusted: bool) -> Self {
+        let has_passed = checks.outcome(at) == CheckOutcome::Passed;
+        if has_passed && let Some(ip) = listable_address(member, data, checks, at) {
+            return Self::Passed(ip);
+        }
+        let is_same_endpoint = data.since < checks.base;
+        let verdicts = checks.by_seat(at).map(|(_, result)| result.verdict);
+        let mut failures = verdicts.filter(|verdict| verdict.outcome == CheckOutcome::Failed).peekable();
+        if failures.peek().is_some() && (is_same_endpoint || !has_passed) {
+            let is_judged = failures.any(|verdict| HostReason::from_code(verdict.reason).is_none());
+            Self::Failed { is_wrong_reply: is_judged && is_same_endpoint && !has_passed }
+        } else if is_trusted && member.hot.presence == Presence::Down {
+            Self::Gone
+        } else if checks.is_inconclusive(at) {
+            Self::Inconclusive
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+impl Member {
+    /// The rule of the pool at feature level 5.
+    pub(crate) fn has_trusted_pass(&self) -> bool {
+        let has_passed = self.profile.service.as_ref().is_some_and(|data| data.has_passed == Some(true));
+        self.hot.queue_state == QueueState::Queued && self.hot.trusted_up && has_passed
+    }
+}
+
+impl Profile {
+    pub(crate) fn set_listing(&mut self, settled: RoundId, listing: Option<Listing>, relapses: Option<Relapses>) {
+        self.move_listing(settled, |data| {
+            let ended = data.listing.and_then(|listing| Some((listing.ip?, settled)));
+            data.former_listing = ended.or(data.former_listing).filter(|_| listing.is_none());
+            (data.listing, data.relapses) = (listing, relapses);
+        });
+    }
+}
+
+impl State {
+    /// Applies the checks of a round. Call this before the queue changes.
+    pub(super) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
+        let (round, is_trusted) = (record.round, !record.guard_result.is_suspect());
+        let findings = self.findings(checks, is_trusted);
+        let is_steady = |relapses: Option<Relapses>| {
+            relapses.is_none_or(|relapses| relapses.return_round().is_some_and(|from| from <= round))
+        };
+        let (settled, renewed) = (self.meta.settled, self.meta.pool_renewal.map_or(round, |renewal| renewal.round));
+        let without_pass = |listing: Listing| {
+            let passed = listing.passed.unwrap_or(renewed);
+            (round.since(passed) < PASS_ROUNDS).then_some(Listing { passed: Some(passed), ..listing })
+        };
+        let (mut has_pass, mut keeps_steady, mut listed, mut failed) = (false, false, 0_usize, 0_usize);
+        for (member, finding) in self.members.values().zip(&findings) {
+            let Some(data) = member.profile.service.as_deref() else { continue };
+            let passes = matches!(finding, Finding::Passed(_));
+            let stays = passes || *finding == Finding::Unknown && data.listing.and_then(without_pass).is_some();
+            has_pass |= passes;
+            keeps_steady = keeps_steady
+                || stays && is_steady(Relapses::after(data.relapses, *finding, round)) && self.may_serve(member);
+            if data.listing.is_some() {
+                listed += 1;
+                failed += usize::from(matches!(finding, Finding::Failed { .. }));
+            }
+        }
+        let all_fail = !has_pass && 2 * failed > listed;
+        for ((node, member), finding) in self.members.iter_mut().zip(findings) {
+            let Some(data) = member.profile.service.as_deref() else { continue };
+            let relapses = if has_pass { Relapses::after(data.relapses, finding, round) } else { data.relapses };
+            let is_struck = is_trusted && member.hot.presence == Presence::Down;
+            let listing = match finding {
+                // An unsteady member is better than an empty pool.
+                Finding::Passed(ip) => (is_steady(relapses) || !keeps_steady).then_some(Listing::current(ip)),
+                Finding::Failed { .. } => data.listing.filter(|_| all_fail && !is_struck),
+                Finding::Inconclusive | Finding::Unknown if !has_pass => data.listing,
+                Finding::Inconclusive | Finding::Gone => None,
+                Finding::Unknown => data.listing.and_then(without_pass),
+            };
+            if (data.listing, data.relapses) != (listing, relapses) {
+                member.profile.set_listing(settled, listing, relapses);
+                fx.store_profile(*node, member);
+            }
+        }
+        if has_pass {
+            self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
+        } else if let Some(renewal) = &mut self.meta.pool_renewal {
+            renewal.missed = Some(match renewal.missed {
+                Some(OldCause::Restored) => OldCause::Restored,
+                _ if all_fail => OldCause::AllFailed,
+                _ => OldCause::Unchecked,
+            });
+        }
+    }
+
+    /// The finding for each member, in the queue or not.
+    fn findings(&self, checks: &CheckReport, is_trusted: bool) -> Vec<Finding> {
+        let mut positions = 0_usize..;
+        let finding = |member: &Member| {
+            let at = member.hot.queue_state.is_queued().then(|| positions.next()).flatten();
+            match (member.profile.service.as_deref().filter(|_| member.keeps_place()), at) {
+                (Some(data), Some(at)) => Finding::of(member, data, checks, at, is_trusted),
+                (Some(_), None) => Finding::Unknown,
+                (None, _) => Finding::Gone,
+            }
+        };
+        self.members.values().map(finding).collect()
+    }
+}

@@ -1,0 +1,131 @@
+//! The results of checks at feature levels 5 and 6.
+
+use alloc::vec::Vec;
+
+use super::presence::EXCUSED_ROUNDS;
+use crate::checks::report::{CheckColumns, CheckReport};
+use crate::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use crate::checks::service::ServiceData;
+use crate::{Effects, FeatureLevel, RoundRecord, State};
+
+/// One super without a result outweighed the failures at all others.
+pub(crate) fn merge_outcomes(outcomes: impl Iterator<Item = CheckOutcome>) -> CheckOutcome {
+    let priority = |outcome: &CheckOutcome| match outcome {
+        CheckOutcome::Failed => 0,
+        CheckOutcome::Unknown => 1,
+        CheckOutcome::Passed => 2,
+    };
+    outcomes.max_by_key(priority).unwrap_or_default()
+}
+
+/// The failures that a super reports as unconfirmed: those of all exchanges, so that each has two excused rounds.
+pub(crate) fn unconfirmed_failures(columns: &CheckColumns) -> Vec<u32> {
+    let has_failed = |result: CheckResult| result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0;
+    (0..columns.outcomes.len()).filter(|at| columns.get(*at).is_some_and(has_failed)).map(|at| at as u32).collect()
+}
+
+impl Verdict {
+    /// The verdict with a reason that all supers of a feature level know. They would take a newer one for the
+    /// component's, and merge differently.
+    pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
+        use HostReason::*;
+        let Some(reason) = HostReason::from_code(self.reason).filter(|_| level < FeatureLevel::SIX) else {
+            return self;
+        };
+        let earlier: [(&[HostReason], HostReason); 4] = [
+            (&[HeadersTooLong], NotHttp),
+            (&[NoSuchName], Unresolved),
+            (&[TlsUnsupported], Tls),
+            (
+                &[
+                    CertificateAlgorithm,
+                    CertificatePurpose,
+                    CertificateNoNames,
+                    CertificateInvalid,
+                    CertificateSignature,
+                ],
+                CertificateUntrusted,
+            ),
+        ];
+        earlier.into_iter().find(|(newer, _)| newer.contains(&reason)).map_or(self, |(_, known)| known.into())
+    }
+}
+
+impl CheckReport {
+    /// Whether the member's own reply has left a check without a result. A member can cause that, so it leaves the
+    /// pool at once.
+    pub(super) fn is_inconclusive(&self, at: usize) -> bool {
+        self.by_seat(at).any(|(_, CheckResult { verdict, .. })| match HostReason::from_code(verdict.reason) {
+            Some(reason) => reason == HostReason::Fault && self.fault.is_none(),
+            None => verdict.outcome == CheckOutcome::Unknown,
+        })
+    }
+}
+
+impl State {
+    pub(crate) fn store_legacy_checks(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
+        self.store_failures(checks, fx);
+        if !record.guard_result.is_suspect() {
+            self.store_results(checks, fx);
+        }
+        if self.has_level(FeatureLevel::SIX) {
+            self.renew_legacy_pool(checks, record, fx);
+        }
+    }
+
+    fn store_results(&mut self, checks: &CheckReport, fx: &mut Effects) {
+        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
+        for (at, (node, member)) in queued.enumerate() {
+            let Some(data) = member.profile.service.as_deref() else { continue };
+            let (has_passed, failed_rounds) = match checks.outcome(at) {
+                CheckOutcome::Unknown if checks.is_inconclusive(at) => (None, data.patience_used),
+                CheckOutcome::Unknown => continue,
+                CheckOutcome::Passed => (Some(checks.confirmed.get(at)), 0),
+                CheckOutcome::Failed if checks.excused.get(at) => (Some(false), data.patience_used.saturating_add(1)),
+                CheckOutcome::Failed => (Some(false), EXCUSED_ROUNDS),
+            };
+            let has_passed = if data.since < checks.base { has_passed } else { data.has_passed };
+            if (data.has_passed, data.patience_used) != (has_passed, failed_rounds) {
+                let change = |_: &mut _, data: &mut ServiceData| {
+                    (data.has_passed, data.patience_used) = (has_passed, failed_rounds)
+                };
+                member.profile.change_service(checks.base, change);
+                fx.store_profile(*node, member);
+            }
+        }
+    }
+
+    pub(crate) fn forget_legacy_checks(&mut self, fx: &mut Effects) {
+        let settled = self.meta.settled;
+        let has_result = |data: &ServiceData| {
+            data.has_passed.is_some()
+                || data.listing.is_some()
+                || data.relapses.is_some()
+                || data.legacy_failure.is_some()
+        };
+        for (node, member) in self.members.iter_mut() {
+            if member.profile.service.as_deref().is_some_and(has_result)
+                || member.profile.without_service_since.is_some()
+            {
+                member.profile.set_listing(settled, None, None);
+                member.profile.without_service_since = None;
+                member.profile.change_service(settled, |_, data| (data.has_passed, data.legacy_failure) = (None, None));
+                fx.store_profile(*node, member);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_of_level_6_are_not_reported_below_it() {
+        for code in 2013..=2020 {
+            let verdict = Verdict::from(HostReason::from_code(code).unwrap());
+            assert_eq!(verdict.at_level(FeatureLevel::SIX), verdict);
+            assert!(matches!(verdict.at_level(FeatureLevel::FIVE).reason, 2001..=2012 | 2103), "{code}");
+        }
+    }
+}

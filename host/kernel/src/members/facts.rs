@@ -1,0 +1,126 @@
+//! The [facts](crate::round::facts) of each member's last round, and their part in the record of a round.
+//!
+//! Invariant: no decision depends on this data, and policies do not see it.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::members::{Member, QueueState};
+use crate::round::Report;
+use crate::round::facts::{Condition, ConditionCounts, Observation, RoundFacts};
+use crate::{FeatureLevel, MemberNumber, NodeId, RoundId, RoundRecord, State, legacy};
+
+/// The health of the network counts the members that have served within this time, ms.
+pub const LATELY_MS: u64 = 24 * 3_600_000;
+
+/// What the supers saw of a member, from feature level 7 on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct LastSeen {
+    /// Its last round in the queue; unobserved from its entry until its first round.
+    #[n(0)]
+    pub facts: RoundFacts,
+    /// When the last round in which it served was settled, ms since 1970; 0 = never.
+    #[n(1)]
+    pub served_ms: u64,
+}
+
+/// The facts in the record of a round.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct RecordedFacts {
+    /// The members that have served lately, without retired and expelled ones.
+    #[n(0)]
+    pub network: ConditionCounts,
+    /// The members that neither served nor were simply [out](Condition::Out), in order of number.
+    #[n(1)]
+    pub others: Vec<(MemberNumber, RoundFacts)>,
+}
+
+impl RoundRecord {
+    /// The facts of a member in this round; `None` if it was simply [out](Condition::Out), or no member. The columns
+    /// must be sorted, as in history.
+    pub fn facts_of(&self, member: MemberNumber) -> Option<RoundFacts> {
+        let Some(recorded) = &self.facts else { return legacy::facts::of_record(self, member) };
+        if let Ok(at) = recorded.others.binary_search_by_key(&member, |(number, _)| *number) {
+            return recorded.others.get(at).map(|(_, facts)| *facts);
+        }
+        self.members.binary_search(&member).ok().map(|_| RoundFacts::SERVED)
+    }
+
+    /// The members of the network by their condition in this round.
+    pub fn network_conditions(&self) -> ConditionCounts {
+        self.facts.as_ref().map_or_else(|| legacy::facts::network_of_record(self), |recorded| recorded.network)
+    }
+}
+
+impl State {
+    /// The facts of a member in the last settled round. A member outside of the queue has no excuse, and was not seen.
+    pub fn facts_of(&self, member: &Member) -> RoundFacts {
+        if member.hot.queue_state.is_queued() {
+            return member.hot.last_seen.map_or_else(|| legacy::facts::of_member(self, member), |seen| seen.facts);
+        }
+        self.facts_outside_queue(member, self.meta.settled_ms)
+    }
+
+    fn facts_outside_queue(&self, member: &Member, now_ms: u64) -> RoundFacts {
+        if member.hot.queue_state == QueueState::Entering {
+            return RoundFacts::default();
+        }
+        let has_maintenance = !member.hot.standing.is_excluded() && self.is_in_maintenance(member, now_ms);
+        let condition = if has_maintenance { Condition::Maintenance } else { Condition::Out };
+        RoundFacts { observation: Observation::NotSeen, condition, excuse: None }
+    }
+
+    /// When the last round in which a member served was settled, ms since 1970; `None` if it never served.
+    pub fn last_served_ms(&self, member: &Member) -> Option<u64> {
+        if member.hot.last_up == RoundId(0) {
+            return None;
+        }
+        Some(member.hot.last_seen.map_or_else(|| legacy::facts::served_ms(self, member), |seen| seen.served_ms))
+    }
+
+    /// Whether the health of the network counts a member at a time, ms since 1970. Keys cost nothing, so everybody who
+    /// once tried a node would otherwise lower it for a month.
+    pub fn is_active(&self, node: &NodeId, member: &Member, now_ms: u64) -> bool {
+        let Some(served_ms) = self.last_served_ms(member) else { return false };
+        now_ms.saturating_sub(served_ms) < LATELY_MS && member.retirement().is_none() && self.check_key(node).is_ok()
+    }
+
+    /// Stores the facts of a round. Call this before the settlement changes any member.
+    pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord) {
+        if !self.has_level(FeatureLevel::SEVEN) {
+            return;
+        }
+        let mut recorded = RecordedFacts::default();
+        let mut queued = Vec::with_capacity(self.queue.len());
+        for (node, member) in self.members.iter() {
+            let mut is_active = true;
+            let facts = if member.hot.queue_state.is_queued() {
+                RoundFacts::of(report, queued.len(), self.is_in_maintenance(member, record.now_ms))
+            } else {
+                self.facts_outside_queue(member, record.now_ms)
+            };
+            let mut served_ms = record.now_ms;
+            if facts.condition != Condition::Up {
+                served_ms = self.last_served_ms(member).unwrap_or(0);
+                is_active = self.is_active(node, member, record.now_ms);
+            }
+            if is_active {
+                recorded.network.add(facts.condition, 1);
+            }
+            if !matches!(facts.condition, Condition::Up | Condition::Out) {
+                recorded.others.push((member.profile.summary().number, facts));
+            }
+            if member.hot.queue_state.is_queued() {
+                queued.push(LastSeen { facts, served_ms });
+            }
+        }
+        // The settlement stores all members of the queue.
+        let members = self.members.values_mut().filter(|member| member.hot.queue_state.is_queued());
+        for (member, seen) in members.zip(queued) {
+            member.hot.last_seen = Some(seen);
+        }
+        recorded.others.sort_unstable_by_key(|(number, _)| *number);
+        record.facts = Some(recorded);
+    }
+}

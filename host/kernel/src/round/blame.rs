@@ -1,0 +1,285 @@
+//! Whether a member is to blame for a round in which it did not serve. See `protocol.md#excuses`.
+//!
+//! `blame` tries the excuses in the order of [`ExcuseKind`]. With the first one that applies, policies get the presence
+//! `unknown`, and without any they get `down`. Two excuses concern more than one member's round, and so follow when a
+//! report is read ([`Report::excuse`]): the [guard](super::guard) doubts a whole round, and the ban policy decides what
+//! maintenance is worth.
+//!
+//! Invariant: no failure of a super makes a member down in a trusted round.
+//!
+//! [`audit`](crate::replay::audit) repeats this for old rounds, so a change of its results needs a new feature level.
+//! Before you add an excuse, write the scenario of `tests/sim` that fails without it.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::facts::Observation;
+use super::grace::Grace;
+use super::merge::Pings;
+use super::{Presence, Report, fact};
+use crate::checks::common_cause::Evidence;
+use crate::checks::failure::PATIENCE_ROUNDS;
+use crate::members::{Member, QueueState};
+use crate::{RoundId, Standing, State};
+
+crate::named_enum! {
+    /// A reason why a member that did not serve gets no strike.
+    #[derive(Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum ExcuseKind {
+        #[n(1)]
+        Rejected = "rejected",
+        #[n(2)]
+        NoResult = "no_result",
+        #[n(3)]
+        Leaving = "leaving",
+        #[n(4)]
+        Reconnecting = "reconnecting",
+        #[n(5)]
+        CutOff = "cut_off",
+        #[n(6)]
+        Outage = "outage",
+        #[n(7)]
+        OtherSuper = "other_super",
+        #[n(8)]
+        CommonCause = "common_cause",
+        #[n(9)]
+        Patience = "patience",
+        #[n(10)]
+        SuspectRound = "suspect_round",
+        #[n(11)]
+        Maintenance = "maintenance",
+    }
+}
+
+/// An excuse for one member and round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Excuse {
+    #[n(0)]
+    pub kind: ExcuseKind,
+    /// The last round that it covers unless its cause returns; `None` if it ends with its cause.
+    #[n(1)]
+    pub until: Option<RoundId>,
+}
+
+/// The judgement on one member's round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Blame {
+    /// What policies get in a trusted round.
+    pub presence: Presence,
+    pub excuse: Option<Excuse>,
+}
+
+/// What the judgements of one round have in common.
+pub(super) struct Circumstances<'a> {
+    pub state: &'a State,
+    /// Has the merged observations, and no presence yet.
+    pub report: &'a Report,
+    /// The last settled round when this one opened.
+    pub base: RoundId,
+    pub grace: Grace,
+    /// `None` unless checks are enforced.
+    pub evidence: Option<Evidence<'a>>,
+    /// An excuse that does not apply. Only simulations set this, to show which scenario needs it.
+    pub without: Option<ExcuseKind>,
+}
+
+/// Judges the member at a position of the report.
+pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Blame {
+    use ExcuseKind::{CommonCause, CutOff, Leaving, NoResult, OtherSuper, Outage, Patience, Reconnecting, Rejected};
+    let Circumstances { state, report, grace, .. } = *round;
+    let allows = |kind| round.without != Some(kind);
+    let excused = |kind, until| Blame { presence: Presence::Unknown, excuse: Some(Excuse { kind, until }) };
+
+    let observation = report.observation(at);
+    if observation == Observation::Served {
+        return Blame { presence: Presence::Up, excuse: None };
+    }
+    let is_absent = observation == Observation::NotSeen;
+    let is_silent = is_absent || observation == Observation::NoAnswer;
+    if allows(Rejected) && pings.void != 0 && report.has_fact(at, fact::REJECTED) {
+        return excused(Rejected, None);
+    }
+    if allows(NoResult) && (observation == Observation::Unobserved || is_silent && pings.void != 0) {
+        return excused(NoResult, None);
+    }
+    if allows(Leaving) && is_leaving(member, round.base) {
+        return excused(Leaving, None);
+    }
+    if allows(Reconnecting) && is_absent && grace.excuses(pings, &member.hot) {
+        return excused(Reconnecting, Some(grace.last_round(report.round, &member.hot)));
+    }
+    // For a member that was up, the guard makes the round suspect instead.
+    if allows(CutOff) && is_silent && report.has_fact(at, fact::UNCONFIRMED) && !member.hot.trusted_up {
+        return excused(CutOff, None);
+    }
+    if allows(Outage) && is_absent && member.hot.is_unseen_since_outage {
+        return excused(Outage, None);
+    }
+
+    if observation == Observation::FailedCheck
+        && let Some(evidence) = &round.evidence
+        && let Some(service) = member.profile.service.as_deref()
+        && let Some(failure) = evidence.failure(at, member)
+        && let Some(deadline) = failure.excuse_deadline(&state.meta.settings, report.round)
+    {
+        if allows(OtherSuper) && evidence.witnesses(at, member).next().is_none() {
+            return excused(OtherSuper, Some(deadline));
+        }
+        if allows(CommonCause)
+            && let Some(until) = failure.common_cause_until(report.round)
+        {
+            return excused(CommonCause, Some(until.min(deadline)));
+        }
+        if allows(Patience) && service.patience_used < PATIENCE_ROUNDS {
+            let further_rounds = PATIENCE_ROUNDS - service.patience_used - 1;
+            return excused(Patience, Some(report.round.plus(further_rounds.into())));
+        }
+    }
+    Blame { presence: Presence::Down, excuse: None }
+}
+
+/// Whether the supers closed the member's stream, or the member did so properly, while a round with this base was open.
+pub(crate) fn is_leaving(member: &Member, base: RoundId) -> bool {
+    matches!(member.hot.queue_state, QueueState::Leaving | QueueState::Outdated)
+        // Coming back before the settlement must not be worse than staying away.
+        || member.has_returned_since(base)
+        // In the queue, only an operator's ban since the last settlement gives this standing.
+        || member.hot.standing == Standing::Banned
+}
+
+impl ExcuseKind {
+    /// When it applies, as a clause that follows "because".
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::Rejected => "a super had refused the node for load or for a limit",
+            Self::NoResult => "a super was delayed, did not report, or could not judge the service",
+            Self::Leaving => {
+                "the node had said goodbye, its version was no longer accepted, or an operator had banned it"
+            }
+            Self::Reconnecting => "the node was new in the queue or had lost its super, and needs time to connect",
+            Self::CutOff => "the super could not reach other nodes at that moment either",
+            Self::Outage => "the node was not seen since an outage of the supers, which may have lost its goodbye",
+            Self::OtherSuper => "the service failed only at other supers than those at which it passed last",
+            Self::CommonCause => {
+                "most other services changed in the same way, as when their origin stops or a super has a fault"
+            }
+            Self::Patience => "a service's first two failed checks can be the start or the end of an outage",
+            Self::SuspectRound => "the round was suspect, so the supers may be the cause",
+            Self::Maintenance => "its owner had declared maintenance, which the default ban policy excuses",
+        }
+    }
+
+    /// When it ends, as a phrase that follows "ends".
+    pub const fn end(self) -> &'static str {
+        match self {
+            Self::Rejected => "when the node may connect again",
+            Self::NoResult => "with the next result",
+            Self::Leaving | Self::Outage => "when the node leaves the queue, at the settlement",
+            Self::Reconnecting => "with the super's grace period",
+            Self::CutOff => "when the super reaches other nodes",
+            Self::OtherSuper => "when such a super checks it again, with `pingward rounds accept`, or after a week",
+            Self::CommonCause => {
+                "once the cause is over and the service had time to catch up, with `pingward rounds accept`, or after a week"
+            }
+            Self::Patience => "with the third failed check, until the service passes steadily again",
+            Self::SuspectRound => "with the next trusted round, or with `pingward rounds accept`",
+            Self::Maintenance => "with the window",
+        }
+    }
+
+    /// Whether it says that the supers may have caused a member's silence.
+    pub const fn doubts_silence(self) -> bool {
+        matches!(self, Self::Rejected | Self::NoResult | Self::Reconnecting | Self::CutOff | Self::Outage)
+    }
+
+    /// Whether it excuses only failed checks.
+    pub const fn is_for_checks(self) -> bool {
+        matches!(self, Self::OtherSuper | Self::CommonCause | Self::Patience)
+    }
+
+    const fn code(self) -> u8 {
+        self as u8 + 1
+    }
+
+    fn from_code(code: u8) -> Option<Self> {
+        Self::ALL.get(usize::from(code).checked_sub(1)?).copied()
+    }
+}
+
+/// The excuses of a report, with one entry per member.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Excuses {
+    /// The stored number of the [`ExcuseKind`]; 0 = none.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    kinds: Vec<u8>,
+    /// The rounds until [`Excuse::until`], including the report's; 0 = none.
+    #[n(1)]
+    rounds: Vec<u32>,
+}
+
+impl Excuses {
+    pub(super) fn is_well_formed(&self, len: usize) -> bool {
+        self.kinds.len() == len && self.rounds.len() == len
+    }
+}
+
+impl Report {
+    /// Why the member at a position gets no strike; `None` if it served, or is to blame. Below feature level 7, reports
+    /// have only the last two excuses.
+    pub fn excuse(&self, at: usize, has_maintenance: bool) -> Option<Excuse> {
+        if self.presence(at) == Presence::Up {
+            return None;
+        }
+        let stored = self.stored_excuse(at);
+        // A suspect round uses up no patience.
+        if self.guard_result.is_suspect() && stored.is_none_or(|excuse| excuse.kind == ExcuseKind::Patience) {
+            return Some(Excuse { kind: ExcuseKind::SuspectRound, until: None });
+        }
+        if stored.is_none() && has_maintenance {
+            return Some(Excuse { kind: ExcuseKind::Maintenance, until: None });
+        }
+        stored
+    }
+
+    /// Whether the guard counts the member at a position as missing. An excuse that could hide a large loss for long
+    /// does not keep a round trusted.
+    pub(super) fn is_missing(&self, at: usize) -> bool {
+        let hides_loss = |excuse: Excuse| excuse.kind.is_for_checks() || excuse.kind == ExcuseKind::Outage;
+        self.presence(at) == Presence::Down || self.stored_excuse(at).is_some_and(hides_loss)
+    }
+
+    pub(crate) fn stored_excuse(&self, at: usize) -> Option<Excuse> {
+        let excuses = self.excuses.as_ref()?;
+        let kind = ExcuseKind::from_code(*excuses.kinds.get(at)?)?;
+        let further_rounds = excuses.rounds.get(at)?.checked_sub(1);
+        Some(Excuse { kind, until: further_rounds.map(|rounds| self.round.plus(rounds.into())) })
+    }
+
+    /// Stores an excuse for the member at a position. All members must have their presence.
+    pub fn set_excuse(&mut self, at: usize, excuse: Excuse) {
+        let len = self.len();
+        let excuses = self.excuses.get_or_insert_with(|| Excuses { kinds: vec![0; len], rounds: vec![0; len] });
+        if let Some(kind) = excuses.kinds.get_mut(at) {
+            *kind = excuse.kind.code();
+        }
+        if let Some(rounds) = excuses.rounds.get_mut(at)
+            && let Some(until) = excuse.until
+        {
+            *rounds = u32::try_from(until.since(self.round)).unwrap_or(u32::MAX).saturating_add(1);
+        }
+        if let Some(checks) = &mut self.checks
+            && let Some(facts) = self.facts.get_mut(at).filter(|facts| **facts & fact::FAILED_CHECK != 0)
+        {
+            checks.excused.set(at);
+            if excuse.kind == ExcuseKind::CommonCause {
+                *facts |= fact::COMMON_CAUSE;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! What happened to a member in a round, and how that is shown to people. See `protocol.md#facts`.
+//!
+//! An [`Observation`] is what the supers saw. Whether the member is to [blame](super::blame) for it is another question,
+//! and so is whether it gets [traffic](crate::checks::pool). A [`Condition`] is the word that people read. The bars and
+//! the uptime of a node and of the network are sums of conditions.
+//!
+//! Invariant: no excuse changes an observation, and no excuse makes a member [`Condition::Up`].
+
+use minicbor::{Decode, Encode};
+
+use super::blame::{Excuse, ExcuseKind};
+use super::{Presence, Report, fact};
+use crate::checks::result::CheckOutcome;
+
+crate::named_enum! {
+    /// What the supers saw of a member in one round.
+    #[derive(Default, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Observation {
+        /// It answered a ping, and passed its check if checks are enforced.
+        #[n(0)]
+        Served = "served",
+        /// It answered a ping. A super failed its enforced check, and none passed it.
+        #[n(1)]
+        FailedCheck = "failed_check",
+        /// It was connected, and answered no ping in time.
+        #[n(2)]
+        NoAnswer = "no_answer",
+        /// It was connected to no super.
+        #[n(3)]
+        NotSeen = "not_seen",
+        /// No super could look, or none could judge the reply of its service.
+        #[default]
+        #[n(4)]
+        Unobserved = "unobserved",
+    }
+}
+
+crate::named_enum! {
+    /// A member's round in one word for people.
+    #[derive(Default, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Condition {
+        /// It served.
+        #[n(0)]
+        Up = "up",
+        /// It did not serve, with or without a strike.
+        #[n(1)]
+        Down = "down",
+        /// It did not serve as far as the supers saw, but they may be the cause.
+        #[n(2)]
+        Doubtful = "doubtful",
+        /// It did not serve during maintenance that its owner had declared.
+        #[n(3)]
+        Maintenance = "maintenance",
+        /// Nobody could look.
+        #[default]
+        #[n(4)]
+        Unobserved = "unobserved",
+        /// It was banned, or had left.
+        #[n(5)]
+        Out = "out",
+    }
+}
+
+impl Condition {
+    /// The condition of a member in the queue.
+    pub(crate) fn of(
+        observation: Observation,
+        excuse: Option<Excuse>,
+        is_suspect: bool,
+        has_maintenance: bool,
+    ) -> Self {
+        if observation == Observation::Served {
+            return Self::Up;
+        }
+        if has_maintenance {
+            return Self::Maintenance;
+        }
+        if observation == Observation::Unobserved {
+            return Self::Unobserved;
+        }
+        if is_suspect || excuse.is_some_and(|excuse| excuse.kind.doubts_silence()) {
+            return Self::Doubtful;
+        }
+        Self::Down
+    }
+}
+
+/// One member in one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct RoundFacts {
+    #[n(0)]
+    pub observation: Observation,
+    #[n(1)]
+    pub condition: Condition,
+    /// Why it got no strike although it did not serve; `None` if it served, or is to blame.
+    #[n(2)]
+    pub excuse: Option<Excuse>,
+}
+
+impl RoundFacts {
+    /// A member that served.
+    pub const SERVED: Self = Self { observation: Observation::Served, condition: Condition::Up, excuse: None };
+
+    /// The member at a position of a report. `has_maintenance` is the flag that the policies got.
+    pub fn of(report: &Report, at: usize, has_maintenance: bool) -> Self {
+        let observation = report.observation(at);
+        let is_suspect = report.guard_result.is_suspect();
+        Self {
+            observation,
+            condition: Condition::of(observation, report.stored_excuse(at), is_suspect, has_maintenance),
+            excuse: report.excuse(at, has_maintenance),
+        }
+    }
+
+    /// Whether this excuse applied.
+    pub fn has_excuse(&self, kind: ExcuseKind) -> bool {
+        self.excuse.is_some_and(|excuse| excuse.kind == kind)
+    }
+}
+
+impl Report {
+    /// What the supers saw of the member at a position.
+    pub fn observation(&self, at: usize) -> Observation {
+        // The reports of simulations have a presence without the pings behind it.
+        let presence = self.presence(at);
+        if presence == Presence::Up {
+            return Observation::Served;
+        }
+        if self.answered.get(at).is_some_and(|seats| *seats != 0) {
+            return match self.enforced_checks().map(|checks| checks.outcome(at)) {
+                None | Some(CheckOutcome::Passed) => Observation::Served,
+                Some(CheckOutcome::Failed) => Observation::FailedCheck,
+                Some(CheckOutcome::Unknown) => Observation::Unobserved,
+            };
+        }
+        if self.has_fact(at, fact::MISSED) {
+            return Observation::NoAnswer;
+        }
+        if self.has_fact(at, fact::ABSENT) || presence == Presence::Down {
+            return Observation::NotSeen;
+        }
+        Observation::Unobserved
+    }
+}
+
+/// Numbers of members, or of rounds, by their condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct ConditionCounts {
+    #[n(0)]
+    pub up: u64,
+    #[n(1)]
+    pub down: u64,
+    #[n(2)]
+    pub unobserved: u64,
+    #[n(3)]
+    pub out: u64,
+    #[cbor(n(4), default)]
+    pub doubtful: u64,
+    #[cbor(n(5), default)]
+    pub maintenance: u64,
+}
+
+impl ConditionCounts {
+    pub const fn add(&mut self, condition: Condition, count: u64) {
+        let sum = match condition {
+            Condition::Up => &mut self.up,
+            Condition::Down => &mut self.down,
+            Condition::Doubtful => &mut self.doubtful,
+            Condition::Maintenance => &mut self.maintenance,
+            Condition::Unobserved => &mut self.unobserved,
+            Condition::Out => &mut self.out,
+        };
+        *sum = sum.saturating_add(count);
+    }
+
+    pub const fn get(&self, condition: Condition) -> u64 {
+        match condition {
+            Condition::Up => self.up,
+            Condition::Down => self.down,
+            Condition::Doubtful => self.doubtful,
+            Condition::Maintenance => self.maintenance,
+            Condition::Unobserved => self.unobserved,
+            Condition::Out => self.out,
+        }
+    }
+
+    pub fn add_all(&mut self, other: &Self) {
+        for condition in Condition::ALL {
+            self.add(condition, other.get(condition));
+        }
+    }
+
+    pub const fn total(&self) -> u64 {
+        self.counted().saturating_add(self.maintenance).saturating_add(self.unobserved)
+    }
+
+    /// The denominator of every uptime that people read, whose numerator is `up`. Doubt counts against the uptime,
+    /// because a node that died in a large outage would otherwise keep its 100 %.
+    pub const fn counted(&self) -> u64 {
+        self.up.saturating_add(self.down).saturating_add(self.doubtful).saturating_add(self.out)
+    }
+}

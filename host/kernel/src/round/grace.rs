@@ -1,0 +1,123 @@
+//! The time that members get to connect again after a super's trouble. See `protocol.md#grace`.
+//!
+//! A super is in its *grace* period for some rounds after it began to accept followers, failed to report, was paused,
+//! or refused connections because of load. A member's absence is excused if:
+//! - all supers that report it are in their grace periods: members had no time to connect to them;
+//! - a super that pinged the member last is in its grace period: the member is still reconnecting;
+//! - the member's last absence was excused, and any super is in its grace period: the super that the member tried next
+//!   may have failed too;
+//! - no super has pinged the member since it entered the queue: it may still be connecting.
+//!
+//! The last three cases apply for at most three grace periods ([`RECONNECT_GRACES`]), or for [`LOAD_GRACE_ROUNDS`]
+//! rounds if that is longer, and not after an absence has counted. So a member that is gone cannot hide behind supers
+//! that keep failing. If a member leaves while its own supers work, its first absence counts.
+
+use alloc::vec::Vec;
+
+use super::merge::{Pings, bit};
+use super::{PartialReport, SeatReport, SeatRow};
+use crate::base::limits::{LOAD_GRACE_ROUNDS, RECONNECT_GRACES, RECONNECT_SPREAD_MS};
+use crate::members::{Absence, Hot};
+use crate::{RoundId, Settings};
+
+/// Length of a grace period in rounds: the setting, but at least twice the reconnect spread.
+pub fn grace_rounds(settings: &Settings, spread_ms: u64) -> u64 {
+    let spread_ms = spread_ms.min(RECONNECT_SPREAD_MS);
+    settings.grace_rounds.max((2 * spread_ms).div_ceil(settings.interval_ms.max(1)))
+}
+
+/// Maximum number of trusted rounds in a row in which a member's absence is excused.
+pub fn reconnect_rounds(grace_rounds: u64) -> u64 {
+    grace_rounds.saturating_mul(RECONNECT_GRACES).max(LOAD_GRACE_ROUNDS.into())
+}
+
+/// The grace periods of one round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Grace {
+    /// One bit for each seat that is in its grace period.
+    seats: u8,
+    /// The last round of the longest of these periods.
+    until: RoundId,
+    /// See [`reconnect_rounds`].
+    reconnect_rounds: u64,
+}
+
+impl Grace {
+    pub(super) fn of(seats: &[SeatReport], round: RoundId, grace_rounds: u64) -> Self {
+        let mut grace = Self { seats: 0, until: round, reconnect_rounds: reconnect_rounds(grace_rounds) };
+        for seat in seats.iter().filter(|seat| seat.grace_until >= round) {
+            grace.seats |= bit(seat.seat);
+            grace.until = grace.until.max(seat.grace_until);
+        }
+        grace
+    }
+
+    /// Whether the absence of a member is excused.
+    pub(crate) fn excuses(self, pings: Pings, hot: &Hot) -> bool {
+        if pings.absent & !self.seats == 0 {
+            return true;
+        }
+        let Absence::Excused(rounds) = hot.absence else { return false };
+        if u64::from(rounds) >= self.reconnect_rounds {
+            return false;
+        }
+        let was_never_pinged = hot.last_pinged_by == 0;
+        let has_lost_its_super = self.seats & hot.last_pinged_by != 0;
+        let may_have_lost_the_next = rounds > 0 && self.seats != 0;
+        was_never_pinged || has_lost_its_super || may_have_lost_the_next
+    }
+
+    /// The last round in which an absence that is excused in `round` stays excused, unless another super fails.
+    pub(super) fn last_round(self, round: RoundId, hot: &Hot) -> RoundId {
+        if let Absence::Excused(rounds) = hot.absence
+            && hot.last_pinged_by == 0
+        {
+            return self.until.max(round.plus(self.reconnect_rounds.saturating_sub(u64::from(rounds) + 1)));
+        }
+        self.until
+    }
+}
+
+/// The report on a seat, without round trips. Decides whether the seat's grace period begins, continues or ends in this
+/// round.
+pub fn seat_report(
+    row: &SeatRow,
+    partial: Option<&PartialReport>,
+    round: RoundId,
+    grace_rounds: u64,
+    interval_ms: u64,
+) -> SeatReport {
+    let mut seat = SeatReport {
+        seat: row.seat,
+        reported: partial.is_some(),
+        lag_ms: partial.map_or(0, |partial| partial.lag_ms),
+        open_since_ms: partial.map_or(row.open_since_ms, |partial| partial.open_since_ms),
+        refused: partial.map_or(0, |partial| partial.refused),
+        grace_until: row.grace_until,
+        load_rounds: 0,
+        rtt: Vec::new(),
+    };
+    let until = round.plus(grace_rounds);
+    let started = seat.open_since_ms != row.open_since_ms;
+    let failed = !seat.reported && row.reported;
+    // Followers disconnect from a super that is silent for a whole round. The limit here is only half an interval,
+    // because the measured lag is shorter than the pause: it begins at the first deadline that the super missed.
+    let paused = seat.lag_ms >= interval_ms / 2;
+    if started || failed || paused {
+        seat.grace_until = seat.grace_until.max(until);
+    }
+    // A series of loaded rounds continues until its grace period ends. After that, each quiet round reduces the count
+    // by one. If one quiet round reset the count, a super could extend its grace period without end.
+    let loaded = seat.refused > 0;
+    let continues = row.load_rounds > 0 && row.grace_until >= round;
+    seat.load_rounds = if loaded || continues {
+        row.load_rounds.saturating_add(1).min(LOAD_GRACE_ROUNDS + 1)
+    } else {
+        row.load_rounds.saturating_sub(1)
+    };
+    if loaded && seat.load_rounds <= LOAD_GRACE_ROUNDS {
+        let left = u64::from(LOAD_GRACE_ROUNDS - seat.load_rounds);
+        seat.grace_until = seat.grace_until.max(round.plus(grace_rounds.min(left)));
+    }
+    seat
+}
