@@ -108,9 +108,7 @@ impl Store {
             past_owner::write_start_if_among(&transaction, entries, metas(writes))?;
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
         }
-        if level >= FeatureLevel::SIX {
-            presence::add_rounds(&transaction, packer, writes)?;
-        }
+        presence::add_rounds(&transaction, packer, writes)?;
         profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {
             write_state_row(&transaction, level, write)?;

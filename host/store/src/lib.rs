@@ -77,7 +77,7 @@ use rows::file_format::{self, FileFormat};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use rows::log_entry::{LogEntry, Payload};
 use rows::pack::Packer;
-pub use rows::presence::{PRESENCE_DAYS, PresenceDay, PresenceSums};
+pub use rows::presence::{PRESENCE_DAYS, PresenceDay};
 pub use rows::progress::{Exclusion, Progress};
 use rows::{last_applied, meta};
 pub use since::Since;

@@ -40,21 +40,26 @@ struct Queue {
 }
 
 #[derive(Debug, Default)]
-struct Results {
+pub(crate) struct Results {
     commands: Vec<(LogIndex, Arc<Command>)>,
-    writes: Vec<RowWrite>,
+    pub(crate) writes: Vec<RowWrite>,
     /// The position in `writes` of each row that a later write can replace.
     positions: BTreeMap<Row, usize>,
     last_applied: Option<LastApplied>,
 }
 
 impl Results {
-    fn add(&mut self, write: RowWrite) {
+    pub(crate) fn add(&mut self, write: RowWrite) {
         let Some(row) = commit::row(&write) else { return self.writes.push(write) };
         // History needs these deletions, the rows that they delete, and their order among the other writes.
         if matches!(write, RowWrite::Profile(_, None) | RowWrite::Policy(_, None) | RowWrite::Component(_, None)) {
             self.positions.remove(&row);
             return self.writes.push(write);
+        }
+        // The daily sums need to know between which rounds the feature level changed.
+        let earlier = self.positions.get(&row).and_then(|position| self.writes.get(*position));
+        if matches!((earlier, &write), (Some(RowWrite::Meta(old)), RowWrite::Meta(new)) if old.level != new.level) {
+            self.positions.remove(&row);
         }
         let position = *self.positions.entry(row).or_insert(self.writes.len());
         match self.writes.get_mut(position) {

@@ -1,14 +1,17 @@
-//! The presence of the network and of each member, summed up by day (UTC), from feature level 6 on. Rounds are deleted
-//! too soon for a status page, and the sums of [days](super::day) have only points.
+//! The [conditions](Condition) of the network and of each member, summed up by day (UTC), from feature level 6 on.
+//! Rounds are deleted too soon for a status page, and the sums of [days](super::day) have only points.
 //!
 //! Invariant: at most [`PRESENCE_DAYS`] days are stored. They do not count towards the limits of history.
+//!
+//! Invariant: all supers have the same sums. So the feature level of each round decides whether and how it counts.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 
 use kernel::round::Presence;
-use kernel::{MemberNumber, RoundId, RoundRecord, RowWrite};
+use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::{FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
@@ -26,21 +29,6 @@ pub const PRESENCE_DAYS: u64 = 90;
 /// Members per row. Reading a member inflates one row per day.
 const BLOCK_MEMBERS: u32 = 1_024;
 
-/// Rounds of one member, or their sums over all members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PresenceSums {
-    #[n(0)]
-    pub up: u64,
-    #[n(1)]
-    pub down: u64,
-    /// Without a fair chance to answer. For a single member, also in the queue in a suspect round, as for its uptime.
-    #[n(2)]
-    pub unknown: u64,
-    /// Outside of the queue: banned, or left.
-    #[n(3)]
-    pub out: u64,
-}
-
 /// The rounds that were settled on one day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PresenceDay {
@@ -52,17 +40,42 @@ pub struct PresenceDay {
     #[n(2)]
     last: RoundId,
     #[n(3)]
-    pub sums: PresenceSums,
+    pub sums: ConditionCounts,
+    /// `None` until a round of feature level 7 is added.
+    #[n(4)]
+    pauses: Option<Pauses>,
+}
+
+/// The times in which the cluster settled no round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+struct Pauses {
+    #[n(0)]
+    last_round_ms: u64,
+    /// The longest pause before the last round.
+    #[n(1)]
+    longest_ms: u64,
 }
 
 impl PresenceDay {
-    fn add(&mut self, record: &RoundRecord) {
-        let (up, down, unknown) = record.counts;
-        (self.rounds, self.last) = (self.rounds + 1, record.round);
-        self.sums.up += u64::from(up);
-        self.sums.down += u64::from(down);
-        self.sums.unknown += u64::from(unknown);
-        self.sums.out += u64::from(record.banned.unwrap_or(0)) + u64::from(record.left.unwrap_or(0));
+    /// `has_earlier_days` is false on the first day, whose hours before the first round are no pause.
+    fn add(&mut self, record: &RoundRecord, has_earlier_days: bool) {
+        if record.facts.is_some() {
+            self.sums.add_all(&record.network_conditions());
+            let start_ms = if has_earlier_days && self.rounds == 0 { self.day * DAY_MS } else { record.now_ms };
+            let before = self.pauses.unwrap_or(Pauses { last_round_ms: start_ms, longest_ms: 0 });
+            let longest_ms = before.longest_ms.max(record.now_ms.saturating_sub(before.last_round_ms));
+            self.pauses = Some(Pauses { last_round_ms: record.now_ms, longest_ms });
+        } else {
+            self.sums.add_all(&network_at_level_six(record));
+        }
+        self.rounds += 1;
+        self.last = record.round;
+    }
+
+    /// The longest time of this day, up to `now_ms`, in which the cluster settled no round, ms; `None` if it is unknown.
+    pub fn longest_pause_ms(&self, now_ms: u64) -> Option<u64> {
+        let end_ms = now_ms.min((self.day + 1) * DAY_MS);
+        self.pauses.map(|pauses| pauses.longest_ms.max(end_ms.saturating_sub(pauses.last_round_ms)))
     }
 
     /// The number of this day's rounds within a range.
@@ -72,7 +85,38 @@ impl PresenceDay {
     }
 }
 
-/// The rounds of a block of members, by position in the block. All columns have the same length.
+/// The network in a round of feature level 6, as the supers of an older release count it during an upgrade.
+fn network_at_level_six(record: &RoundRecord) -> ConditionCounts {
+    let (up, down, unknown) = record.counts;
+    let out = u64::from(record.banned.unwrap_or(0)) + u64::from(record.left.unwrap_or(0));
+    ConditionCounts { up: up.into(), down: down.into(), unobserved: unknown.into(), out, ..ConditionCounts::default() }
+}
+
+/// Like [`network_at_level_six`], for a member of the queue.
+fn member_at_level_six(record: &RoundRecord, code: u8) -> Condition {
+    let is_trusted = !record.guard_result.is_suspect();
+    match Presence::from_code(code) {
+        Presence::Up if is_trusted => Condition::Up,
+        Presence::Down if is_trusted => Condition::Down,
+        Presence::Up | Presence::Down | Presence::Unknown => Condition::Unobserved,
+    }
+}
+
+/// The members of a round that were not simply out: each with its condition, and whether it was in the queue.
+fn conditions(record: &RoundRecord) -> Vec<(MemberNumber, Condition, bool)> {
+    let Some(recorded) = &record.facts else {
+        let queue = record.members.iter().zip(&record.presence);
+        return queue.map(|(number, code)| (*number, member_at_level_six(record, *code), true)).collect();
+    };
+    let is_other = |number: &MemberNumber| recorded.others.binary_search_by_key(number, |(other, _)| *other).is_ok();
+    let served = record.members.iter().filter(|number| !is_other(number)).map(|number| (*number, Condition::Up, true));
+    let others = recorded.others.iter();
+    let others = others.map(|(number, facts)| (*number, facts.condition, record.members.binary_search(number).is_ok()));
+    served.chain(others).collect()
+}
+
+/// The rounds of a block of members, by position in the block. All columns have the same length. A column is `None`
+/// until a member needs it. The rounds that a member was out are not stored, so that absent members cost nothing.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 struct Block {
     #[n(0)]
@@ -80,12 +124,24 @@ struct Block {
     #[n(1)]
     down: Vec<u32>,
     #[n(2)]
-    unknown: Vec<u32>,
+    unobserved: Vec<u32>,
+    #[n(3)]
+    doubtful: Option<Vec<u32>>,
+    #[n(4)]
+    maintenance: Option<Vec<u32>>,
+    /// Unobserved rounds at whose end the member entered the queue.
+    #[n(5)]
+    entering: Option<Vec<u32>>,
 }
 
 impl Block {
+    fn present_columns(&mut self) -> impl Iterator<Item = &mut Vec<u32>> {
+        let optional = [&mut self.doubtful, &mut self.maintenance, &mut self.entering];
+        [&mut self.up, &mut self.down, &mut self.unobserved].into_iter().chain(optional.into_iter().flatten())
+    }
+
     fn columns(&mut self) -> Vec<&mut dyn Column> {
-        vec![&mut self.up, &mut self.down, &mut self.unknown]
+        self.present_columns().map(|column| column as &mut dyn Column).collect()
     }
 
     fn read(table: &impl ReadableTable<u64, &'static [u8]>, key: u64) -> Result<Self, StoreError> {
@@ -93,28 +149,43 @@ impl Block {
         columnar::unpack(TABLE, key, row.value(), Self::columns)
     }
 
-    fn add(&mut self, member: MemberNumber, presence: Presence, is_suspect: bool) {
+    fn add(&mut self, member: MemberNumber, condition: Condition, is_queued: bool) {
         let at = (member.0 % BLOCK_MEMBERS) as usize;
         if self.up.len() <= at {
-            for column in [&mut self.up, &mut self.down, &mut self.unknown] {
-                column.resize(at + 1, 0);
-            }
+            self.present_columns().for_each(|column| column.resize(at + 1, 0));
         }
-        let column = match presence {
-            Presence::Up if !is_suspect => &mut self.up,
-            Presence::Down if !is_suspect => &mut self.down,
-            Presence::Up | Presence::Down | Presence::Unknown => &mut self.unknown,
+        let len = self.up.len();
+        let zeros = || vec![0; len];
+        let column = match condition {
+            Condition::Up => &mut self.up,
+            Condition::Down => &mut self.down,
+            Condition::Doubtful => self.doubtful.get_or_insert_with(zeros),
+            Condition::Maintenance => self.maintenance.get_or_insert_with(zeros),
+            Condition::Unobserved if is_queued => &mut self.unobserved,
+            Condition::Unobserved => self.entering.get_or_insert_with(zeros),
+            Condition::Out => return,
         };
         if let Some(rounds) = column.get_mut(at) {
             *rounds = rounds.saturating_add(1);
         }
     }
 
-    /// The sums of a member that was expected in `rounds` rounds.
-    fn sums(&self, member: MemberNumber, rounds: u64) -> PresenceSums {
+    /// The sums of a member that was expected in the queue in a range of rounds.
+    fn sums(&self, member: MemberNumber, day: &PresenceDay, expected: &RangeInclusive<RoundId>) -> ConditionCounts {
         let of = |column: &[u32]| u64::from(column.get((member.0 % BLOCK_MEMBERS) as usize).copied().unwrap_or(0));
-        let (up, down, unknown) = (of(&self.up), of(&self.down), of(&self.unknown));
-        PresenceSums { up, down, unknown, out: rounds.saturating_sub(up + down + unknown) }
+        let of_optional = |column: &Option<Vec<u32>>| column.as_deref().map_or(0, of);
+        // The round of the first entry precedes the expected rounds, and would otherwise hide a round that it was out.
+        let first_entry = RoundId(expected.start().0.saturating_sub(1));
+        let returns = of_optional(&self.entering).saturating_sub(day.rounds_in(&(first_entry..=first_entry)));
+        let stored = ConditionCounts {
+            up: of(&self.up),
+            down: of(&self.down),
+            unobserved: of(&self.unobserved) + returns,
+            out: 0,
+            doubtful: of_optional(&self.doubtful),
+            maintenance: of_optional(&self.maintenance),
+        };
+        ConditionCounts { out: day.rounds_in(expected).saturating_sub(stored.total()), ..stored }
     }
 }
 
@@ -128,15 +199,29 @@ pub(crate) fn add_rounds(
     packer: &mut Packer,
     writes: &[RowWrite],
 ) -> Result<(), StoreError> {
-    let records: Vec<&RoundRecord> = writes
-        .iter()
-        .filter_map(|write| if let RowWrite::Round(record) = write { Some(&**record) } else { None })
-        .collect();
-    for records in records.chunk_by(|a, b| a.now_ms / DAY_MS == b.now_ms / DAY_MS) {
+    for records in counted_rounds(writes).chunk_by(|a, b| a.now_ms / DAY_MS == b.now_ms / DAY_MS) {
         let Some(day) = records.first().map(|record| record.now_ms / DAY_MS) else { continue };
         add_to_day(transaction, packer, day, records)?;
     }
     Ok(())
+}
+
+/// The rounds that were settled at feature level 6 or above. Supers end their commits at different commands, so the
+/// level at the end of a commit must not decide.
+fn counted_rounds(writes: &[RowWrite]) -> Vec<&RoundRecord> {
+    let level_of = |write: &RowWrite| if let RowWrite::Meta(meta) = write { Some(meta.level) } else { None };
+    // A settlement does not change the level, so a round before the first `Meta` row has the level of that row.
+    let mut level = writes.iter().find_map(level_of).unwrap_or_default();
+    let mut records = Vec::new();
+    for write in writes {
+        level = level_of(write).unwrap_or(level);
+        if let RowWrite::Round(record) = write
+            && level >= FeatureLevel::SIX
+        {
+            records.push(&**record);
+        }
+    }
+    records
 }
 
 fn add_to_day(
@@ -150,17 +235,17 @@ fn add_to_day(
     let stored = days.get(day).map_err(disk_error)?.map(|row| decode(TABLE, day, row.value())).transpose()?;
     let mut network = stored.unwrap_or(PresenceDay { day, ..PresenceDay::default() });
     let mut blocks = BTreeMap::<u64, Block>::new();
+    let has_earlier_days = days.first().map_err(disk_error)?.is_some_and(|(first, _)| first.value() < day);
     for record in records {
-        network.add(record);
-        let (is_suspect, mut codes) = (record.guard_result.is_suspect(), record.presence.iter());
-        for numbers in record.members.chunk_by(|a, b| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
-            let Some(key) = numbers.first().map(|number| block_key(day, *number)) else { continue };
+        network.add(record, has_earlier_days);
+        for rows in conditions(record).chunk_by(|(a, ..), (b, ..)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
+            let Some(key) = rows.first().map(|(number, ..)| block_key(day, *number)) else { continue };
             let block = match blocks.entry(key) {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(Block::read(&members, key)?),
             };
-            for (number, code) in numbers.iter().zip(&mut codes) {
-                block.add(*number, Presence::from_code(*code), is_suspect);
+            for (number, condition, is_queued) in rows {
+                block.add(*number, *condition, *is_queued);
             }
         }
     }
@@ -196,7 +281,7 @@ impl Store {
         let reader = self.reader()?;
         let (mut days, blocks) = (read_days(&reader)?, reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?);
         for day in &mut days {
-            day.sums = Block::read(&blocks, block_key(day.day, member))?.sums(member, day.rounds_in(expected));
+            day.sums = Block::read(&blocks, block_key(day.day, member))?.sums(member, day, expected);
         }
         Ok(days)
     }
@@ -210,6 +295,7 @@ fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {
 
 #[cfg(test)]
 mod tests {
+    use kernel::Meta;
     use kernel::round::GuardResult;
 
     use super::*;
@@ -217,13 +303,60 @@ mod tests {
     use crate::tests::draw::Draw;
     use crate::{Disk, commit};
 
+    fn meta(level: FeatureLevel) -> RowWrite {
+        RowWrite::Meta(Box::new(Meta { level, ..Meta::default() }))
+    }
+
     #[test]
     fn the_encoding_is_fixed() {
-        let sums = PresenceSums { up: 4, down: 5, unknown: 6, out: 7 };
-        let day = PresenceDay { day: 1, rounds: 2, last: RoundId(3), sums };
-        assert_eq!(hex(&encode(TABLE, &day).unwrap()).to_string(), "840102038404050607");
-        let block = Block { up: vec![1], down: vec![2], unknown: vec![3] };
+        let sums = ConditionCounts { up: 4, down: 5, unobserved: 6, out: 7, doubtful: 8, maintenance: 9 };
+        let pauses = Some(Pauses { last_round_ms: 10, longest_ms: 11 });
+        let day = PresenceDay { day: 1, rounds: 2, last: RoundId(3), sums, pauses };
+        assert_eq!(hex(&encode(TABLE, &day).unwrap()).to_string(), "8501020386040506070809820a0b");
+        let block = Block { up: vec![1], down: vec![2], unobserved: vec![3], ..Block::default() };
         assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "83810181028103");
+        let block = Block { doubtful: Some(vec![4]), maintenance: Some(vec![5]), entering: Some(vec![6]), ..block };
+        assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "86810181028103810481058106");
+    }
+
+    #[test]
+    fn rows_without_the_later_columns_are_read_and_extended() {
+        let day: PresenceDay = decode(TABLE, 1, &[0x84, 1, 2, 3, 0x84, 4, 5, 6, 7]).unwrap();
+        assert_eq!(day.sums, ConditionCounts { up: 4, down: 5, unobserved: 6, out: 7, doubtful: 0, maintenance: 0 });
+        let through_row = |block: Block| {
+            let len = block.up.len();
+            let row = columnar::pack(&mut Packer::new(), block, len, Block::columns).unwrap();
+            columnar::unpack(TABLE, 1, &row, Block::columns).unwrap()
+        };
+        let mut block = through_row(Block { up: vec![1], down: vec![2], unobserved: vec![3], ..Block::default() });
+        block.add(MemberNumber(0), Condition::Maintenance, false);
+        block.add(MemberNumber(1), Condition::Doubtful, true);
+        let block = through_row(block);
+        assert_eq!((block.up, block.doubtful, block.maintenance), (vec![1, 0], Some(vec![0, 1]), Some(vec![1, 0])));
+    }
+
+    #[test]
+    fn a_round_counts_by_its_own_level_wherever_the_commit_ends() {
+        let round = |round| {
+            RowWrite::Round(Box::new(RoundRecord { round: RoundId(round), ..round::tests::any(&mut Draw::new(1)) }))
+        };
+        let (five, six) = (FeatureLevel::FIVE, FeatureLevel::SIX);
+        let commands = [
+            vec![round(1), meta(five)],
+            vec![round(2), meta(five)],
+            vec![meta(six)],
+            vec![round(3), meta(six)],
+            vec![round(4), meta(six)],
+        ];
+        for size in 1..=commands.len() {
+            let mut counted = Vec::new();
+            for commit in commands.chunks(size) {
+                let mut results = crate::pending::Results::default();
+                commit.concat().into_iter().for_each(|write| results.add(write));
+                counted.extend(counted_rounds(&results.writes).iter().map(|record| record.round.0));
+            }
+            assert_eq!(counted, [3, 4], "{size} commands in a commit");
+        }
     }
 
     #[test]
@@ -238,10 +371,12 @@ mod tests {
                 members,
                 presence,
                 guard_result: GuardResult::default(),
+                facts: None,
                 ..round::tests::any(&mut Draw::new(1))
             }))
         };
-        let writes: Vec<RowWrite> = (1..).zip((1..=100).chain([5_000, 100])).map(round).collect();
+        let rounds = (1..).zip((1..=100).chain([5_000, 100])).map(round);
+        let writes: Vec<RowWrite> = rounds.chain([meta(FeatureLevel::SIX)]).collect();
         let transaction = commit::begin(&store.database).unwrap();
         add_rounds(&transaction, &mut Packer::new(), &writes).unwrap();
         assert_eq!(transaction.open_table(MEMBER_PRESENCE).unwrap().len().unwrap(), 2 * 89);
