@@ -62,7 +62,7 @@ pub use decisions::{
 pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
-pub use health::{HealthState, NetworkHealth};
+pub use health::{Conditions, HealthState, MembersByActivity, NetworkHealth, PoolHealth};
 pub use history::{
     BanView, Bans, FaultView, MarksView, MoveView, RoundMember, RoundSummary, RoundView, Rounds, SlotPart, cause_names,
 };
@@ -72,7 +72,7 @@ use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
-    BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
+    BanNow, NodeDetail, NodeExcuse, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
     is_connected, last_answer_ms, other_view,
 };
 pub use operators::{OperatorView, Operators, WhoAmI};
@@ -90,7 +90,7 @@ pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
-    ReliabilityView, ShareWithBans, UptimeView,
+    ReliabilityView, UptimeShare, UptimeView,
 };
 pub use restore::{ChangesAfterBackup, RestoreStatus, RestoreView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};

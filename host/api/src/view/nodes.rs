@@ -79,6 +79,15 @@ impl QueueEntry {
     }
 }
 
+/// Why a member that did not serve gets no strike.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeExcuse {
+    /// The name of the excuse, such as `suspect_round` or `maintenance`. `protocol.md#excuses` has all of them.
+    pub kind: Cow<'static, str>,
+    /// The last round that it covers unless its cause returns; null if it ends with its cause.
+    pub until_round: Option<u64>,
+}
+
 /// A node of any role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeView {
@@ -129,8 +138,22 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub former_keys: Vec<FormerKey>,
-    /// `up` or `down` in the last settled round; null if it had no fair chance to answer. If checks are enforced, a node
-    /// that answered and failed its check is `down`.
+    /// A follower's last settled round in one word for people: `up`; `down`; `doubtful` if the supers may be the cause;
+    /// `maintenance`; `unobserved`; `out` if it was banned or had left. Null for other roles.
+    #[serde(default)]
+    pub condition: Option<Cow<'static, str>>,
+    /// What the supers saw in that round, whoever is to blame: `served`, `failed_check`, `no_answer`, `not_seen` or
+    /// `unobserved`. Null for other roles than followers.
+    #[serde(default)]
+    pub observation: Option<Cow<'static, str>>,
+    /// Why it got no strike in that round; null if it served, is to blame, or is not in the queue.
+    #[serde(default)]
+    pub excuse: Option<NodeExcuse>,
+    /// When the last round in which it served was settled, ms since 1970; null if it never served.
+    #[serde(default)]
+    pub last_served_ms: Option<u64>,
+    /// What policies got for the last settled round: `up` or `down`; null if it had no fair chance to answer. If checks
+    /// are enforced, a node that answered and failed its check is `down`.
     pub presence: Option<Cow<'static, str>>,
     /// Whether it answered a ping in the last settled round. If it is `down` nevertheless, it failed its check.
     #[serde(default)]
@@ -173,6 +196,7 @@ impl NodeView {
     pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
         let (profile, hot) = (&member.profile, &member.hot);
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
+        let facts = state.facts_of(member);
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
@@ -192,6 +216,13 @@ impl NodeView {
             payout_address: member.payout_address().map(|address| address.shown(!observation.hides_payout_address)),
             next_key: state.next_key(node).map(|key| key.to_string()),
             former_keys: FormerKey::all_of(member),
+            condition: Some(facts.condition.name().into()),
+            observation: Some(facts.observation.name().into()),
+            excuse: facts.excuse.map(|excuse| NodeExcuse {
+                kind: excuse.kind.name().into(),
+                until_round: excuse.until.map(|until| until.0),
+            }),
+            last_served_ms: state.last_served_ms(member),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),
@@ -264,6 +295,10 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         payout_address: None,
         next_key: None,
         former_keys: Vec::new(),
+        condition: None,
+        observation: None,
+        excuse: None,
+        last_served_ms: None,
         presence: None,
         answered: false,
         joined_round: None,

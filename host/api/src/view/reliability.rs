@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::fmt;
 
 use kernel::State;
-use kernel::base::format::{format_duration, pluralize, rounds};
+use kernel::base::format::{pluralize, rounds};
 use kernel::members::Member;
 use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past};
+use kernel::round::facts::ConditionCounts;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -85,7 +86,8 @@ impl ForecastColumns {
 /// Uptimes and forecast in the list of nodes; null for other roles than followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityColumns {
-    /// Rounds up as a share of the counted rounds, which leave out bans, in this hour and the one before.
+    /// Rounds up as a share of the rounds in which the node was up or to blame, in this hour and the one before. It is
+    /// meant for programs and for sorting; the uptime for people is the `total` of `/v1/nodes/{node}/days`.
     pub uptime_hour_percent: Option<Percent>,
     /// The same in this hour and the 24 before.
     pub uptime_day_percent: Option<Percent>,
@@ -116,7 +118,7 @@ impl ReliabilityColumns {
 /// The names of the periods, in the order of the kernel's arrays.
 const PERIODS: [&str; 3] = ["hour", "day", "month"];
 
-/// A node's uptime in one period. Suspect rounds do not count, nor do those in which the node had no fair chance.
+/// A node's share of rounds up in one period, for programs. Bans, suspect rounds and excused rounds do not count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UptimeView {
     /// `hour`, `day` or `month`.
@@ -133,32 +135,63 @@ pub struct UptimeView {
     pub median_percent: Option<Percent>,
 }
 
-impl UptimeView {
-    fn sentence(&self) -> String {
-        let (length, up) = (format_duration(self.length_ms), self.rounds_up);
-        let Some(percent) = self.percent else {
-            return format!("No round of the last {length} counts for this node's uptime.");
-        };
-        let counted = rounds(up.saturating_add(self.rounds_down).into());
-        let median = self.median_percent.map(|median| format!("; the network's median is {median}"));
-        format!(
-            "Uptime in the last {length} is {percent} ({up} of {counted} without bans){}.",
-            median.unwrap_or_default()
-        )
-    }
-}
-
-/// The sum of the last 90 days. Bans count as not up. Rounds without a fair chance to answer do not count.
+/// The uptime that people read: the sum of the last 90 days. Bans, goodbyes and doubtful rounds count as not up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct ShareWithBans {
+#[schema(as = ShareWithBans)]
+pub struct UptimeShare {
     /// Number of days that have such rounds.
     pub days: u64,
     /// Rounds up.
     pub rounds_up: u64,
-    /// Rounds up, down, or outside of the queue.
+    /// Rounds up, down, doubtful, or outside of the queue.
     pub rounds: u64,
     /// `rounds_up` in per cent of `rounds`.
     pub percent: Percent,
+    /// Of `rounds`, the doubtful ones: the supers saw no service, but may be the cause.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub suspect: u64,
+    /// Rounds without service during declared maintenance. They are not among `rounds`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub maintenance: u64,
+    /// Rounds in which no super could look. They are not among `rounds`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub unknown: u64,
+}
+
+impl UptimeShare {
+    /// The uptime of these rounds; `None` if none of them counts.
+    pub fn of(sums: &ConditionCounts, days: u64) -> Option<Self> {
+        Some(Self {
+            days,
+            rounds_up: sums.up,
+            rounds: sums.counted(),
+            percent: Percent::of_share(sums.up, sums.counted())?,
+            suspect: sums.doubtful,
+            maintenance: sums.maintenance,
+            unknown: sums.unobserved,
+        })
+    }
+}
+
+/// The share with its rounds, and the rounds that it doubts or leaves out.
+impl fmt::Display for UptimeShare {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let days = pluralize(&self.days, "day", "days");
+        write!(f, "{} (up in {} of {} on {days}", self.percent, self.rounds_up, rounds(self.rounds))?;
+        if self.suspect > 0 {
+            write!(f, ", doubtful in {}", self.suspect)?;
+        }
+        let left_out = [(self.maintenance, "in maintenance"), (self.unknown, "without a result")];
+        let left_out = left_out.iter().filter(|(count, _)| *count > 0).map(|(count, why)| format!("{count} {why}"));
+        let left_out: Vec<String> = left_out.collect();
+        if !left_out.is_empty() {
+            write!(f, "; not counting {}", left_out.join(" and "))?;
+        }
+        f.write_str(")")
+    }
 }
 
 /// How reliable a follower was, and how likely it is to go down.
@@ -166,8 +199,8 @@ pub struct ShareWithBans {
 pub struct ReliabilityView {
     /// Uptime over an hour, a day and a month; empty until the cluster has counted a round, and for a retired node.
     pub uptime: Vec<UptimeView>,
-    /// The `total` of `/v1/nodes/{node}/days`; null without data.
-    pub with_bans: Option<ShareWithBans>,
+    /// The uptime for people, which is the `total` of `/v1/nodes/{node}/days`; null without data.
+    pub with_bans: Option<UptimeShare>,
     /// Failures and forecast.
     #[serde(flatten)]
     pub forecast: ForecastColumns,
@@ -177,7 +210,7 @@ pub struct ReliabilityView {
 
 impl ReliabilityView {
     /// Reads a member's figures as of the last settled round. The medians take one pass over the queue.
-    pub fn of(member: &Member, with_bans: Option<ShareWithBans>, state: &State) -> Self {
+    pub fn of(member: &Member, with_bans: Option<UptimeShare>, state: &State) -> Self {
         let starts_ms = state.uptime_starts_ms().filter(|_| member.retirement().is_none());
         let periods = PERIODS.into_iter().zip(starts_ms.into_iter().flatten());
         let figures = state.uptimes(member).into_iter().zip(state.median_uptimes());
@@ -199,13 +232,7 @@ impl ReliabilityView {
 
     /// The figures in words, for the node's owner. They mention the forecast only if there is one.
     pub fn sentences(&self) -> Vec<String> {
-        let mut sentences: Vec<String> = self.uptime.iter().map(UptimeView::sentence).collect();
-        // In a young cluster, several periods are the same.
-        sentences.dedup();
-        sentences.extend(self.with_bans.map(|share| {
-            let (days, all) = (pluralize(&share.days, "day", "days"), rounds(share.rounds));
-            format!("With bans, it was up in {} ({} of {all} on {days}).", share.percent, share.rounds_up)
-        }));
+        let mut sentences = Vec::from_iter(self.with_bans.map(|share| format!("Its uptime is {share}.")));
         let ForecastColumns { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent } = self.forecast;
         sentences.extend(failures_7d.map(|failures| {
             let failures = pluralize(&failures, "failure", "failures");
@@ -294,6 +321,16 @@ pub struct NodeForecast {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_uptime_names_the_rounds_that_it_doubts_or_leaves_out() {
+        let sums = ConditionCounts { up: 2, down: 1, out: 1, doubtful: 4, maintenance: 5, unobserved: 6 };
+        assert_eq!(
+            UptimeShare::of(&sums, 2).unwrap().to_string(),
+            "25 % (up in 2 of 8 rounds on 2 days, doubtful in 4; not counting 5 in maintenance and 6 without a result)"
+        );
+        assert_eq!(UptimeShare::of(&ConditionCounts { maintenance: 5, ..ConditionCounts::default() }, 1), None);
+    }
 
     #[test]
     fn texts_never_round_to_certainty() {

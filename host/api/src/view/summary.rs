@@ -30,7 +30,7 @@ pub struct MemberSummary {
     #[serde(default)]
     #[schema(required = true)]
     pub text: String,
-    /// The verdict that follows from `counts` and the pool.
+    /// The verdict that follows from the members that have served lately, and from the pool.
     #[serde(default)]
     #[schema(required = true)]
     pub health: NetworkHealth,

@@ -1,8 +1,9 @@
-//! The figures about uptime and forecast that `nodes` and `forecast` show.
+//! The figures about failures and forecast that `nodes` and `forecast` show. A list has no uptime, because that takes a
+//! read of 90 days for each node.
 
 use api::view::{NodeView, Percent, ReliabilityColumns};
 
-/// A column about uptime or forecast.
+/// A column about failures or forecast.
 #[derive(Clone, Copy)]
 pub struct Figure {
     /// The name by which the API sorts.
@@ -11,23 +12,7 @@ pub struct Figure {
     read: fn(&ReliabilityColumns) -> Option<String>,
 }
 
-/// The heading of a share names its denominator: the rounds that count for the uptime, which leave out bans.
-const FIGURES: [Figure; 7] = [
-    Figure {
-        name: "uptime_hour_percent",
-        heading: "up/counted 1 h",
-        read: |node| node.uptime_hour_percent.map(|share| share.to_string()),
-    },
-    Figure {
-        name: "uptime_day_percent",
-        heading: "up/counted 24 h",
-        read: |node| node.uptime_day_percent.map(|share| share.to_string()),
-    },
-    Figure {
-        name: "uptime_month_percent",
-        heading: "up/counted 30 d",
-        read: |node| node.uptime_month_percent.map(|share| share.to_string()),
-    },
+const FIGURES: [Figure; 4] = [
     Figure {
         name: "failures_7d",
         heading: "failures 7 d",

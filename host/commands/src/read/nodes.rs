@@ -3,9 +3,10 @@
 mod set;
 
 use api::request::{Reason, RemoveAbsentBody};
-use api::view::{self, NodeDetail, NodeView, Removed, ShareWithBans};
+use api::view::{self, NodeDetail, NodeView, Removed, UptimeShare};
 use clap::{Args, Subcommand};
 use http::Method;
+use kernel::round::facts::{Condition, Observation};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use set::SetNode;
@@ -64,7 +65,7 @@ pub struct Nodes {
     /// Show only nodes with this display name; several nodes can have the same
     #[arg(long, value_name = "NAME", value_parser = display_name)]
     name: Option<String>,
-    /// Sort by a field such as name, uptime_day_percent or down_6h_percent; with a `-` before it, in reverse
+    /// Sort by a field such as name, failures_7d or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
     #[command(subcommand)]
@@ -152,8 +153,8 @@ impl Nodes {
                 let (api, node) = self.source.locate(Some(&node)).await?;
                 // Only members have days, and only at a super of this release.
                 let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await.ok();
-                let with_bans = days.and_then(|days| days.total);
-                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, with_bans)).await
+                let uptime = days.and_then(|days| days.total);
+                self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, uptime)).await
             }
             (None, None) => {
                 let filters = [("standing", &self.standing), ("role", &self.role), ("name", &self.name)];
@@ -233,21 +234,34 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
     sorted_nodes_text(nodes, None)
 }
 
-/// The table of nodes. It has the most useful figures about uptime and forecast, and the one that it is sorted by.
+/// A follower's last round in the words of the console; `None` for other roles, and from an older super.
+fn condition_text(node: &NodeView) -> Option<&str> {
+    let name = node.condition.as_deref()?;
+    let has_failed_check = node.observation.as_deref().and_then(Observation::parse) == Some(Observation::FailedCheck);
+    Some(match Condition::parse(name) {
+        Some(Condition::Down) if has_failed_check => "check failed",
+        Some(Condition::Unobserved) => "unknown",
+        Some(Condition::Out) => "not pinged",
+        Some(Condition::Up | Condition::Down | Condition::Doubtful | Condition::Maintenance) | None => name,
+    })
+}
+
+/// The table of nodes. It has the most useful figures about failures and forecast, and the one that it is sorted by.
 fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
-    let shown =
-        ["uptime_day_percent", "failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let shown = ["failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
     let figures = known_figures(nodes, |name| shown.contains(&name));
-    let mut headings = vec!["name", "key", "role", "standing", "stream", "last pong", "rtt"];
+    let mut headings = vec!["name", "key", "role"];
+    let has_conditions = nodes.iter().any(|node| node.condition.is_some());
+    headings.extend(has_conditions.then_some("condition"));
+    headings.extend(["standing", "stream", "last pong", "rtt"]);
     let has_checks = nodes.iter().any(|node| node.check.is_some());
     headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
     let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
     for node in nodes {
-        let cells = [
-            field(&node.name),
-            short(&node.node),
-            field(&node.role),
+        let mut cells = vec![field(&node.name), short(&node.node), field(&node.role)];
+        cells.extend(has_conditions.then(|| field(&condition_text(node).map(String::from))));
+        cells.extend([
             if node.expelled {
                 "expelled".into()
             } else if node.retired {
@@ -260,7 +274,7 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
             if node.connected { "open".into() } else { NONE.into() },
             duration_text(node.last_answer_ago_ms),
             rtt(node.rtt_us),
-        ];
+        ]);
         let check = has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone())));
         columns.row(cells.into_iter().chain(check).chain(figures.iter().map(|figure| field(&figure.text(node)))));
     }
@@ -269,17 +283,26 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
 
 #[derive(Deserialize)]
 struct Days {
-    total: Option<ShareWithBans>,
+    total: Option<UptimeShare>,
 }
 
-fn node_text(detail: &NodeDetail, with_bans: Option<ShareWithBans>) -> String {
+fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     let node = &detail.node;
+    let is_serving = node.condition.as_deref().is_none_or(|name| name == Condition::Up.name());
+    let last_served = (!is_serving).then(|| node.last_served_ms.map_or_else(|| "never".into(), time));
+    let excuse = node.excuse.as_ref().map(|excuse| {
+        let until = excuse.until_round.map(|round| format!(", until round {round}")).unwrap_or_default();
+        format!("{}{until}", field(&excuse.kind))
+    });
     let mut rows = vec![
         ("node", field(&node.node)),
         ("name", field(&node.name)),
         ("role", field(&node.role)),
+        ("condition", field(&condition_text(node).map(String::from))),
+        ("last served", field(&last_served)),
         ("cause", field(&detail.cause.as_ref().map(|cause| cause.text.clone()))),
         ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
+        ("excuse", field(&excuse)),
         ("standing", field(&node.standing)),
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
@@ -302,7 +325,8 @@ fn node_text(detail: &NodeDetail, with_bans: Option<ShareWithBans>) -> String {
         ("protocol", field(&node.version)),
         ("stream open", field(&node.connected)),
         ("in the queue", field(&node.queued)),
-        ("presence", field(&node.presence)),
+        // An older super sends no condition.
+        ("presence", field(&node.presence.clone().filter(|_| node.condition.is_none()))),
         ("joined in round", field(&node.joined_round)),
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
@@ -313,17 +337,8 @@ fn node_text(detail: &NodeDetail, with_bans: Option<ShareWithBans>) -> String {
     rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
     rows.extend(checks::node_rows(detail));
-    let shares = &node.reliability;
-    for (period, uptime) in [
-        ("uptime 1 h", shares.uptime_hour_percent),
-        ("uptime 24 h", shares.uptime_day_percent),
-        ("uptime 30 d", shares.uptime_month_percent),
-    ] {
-        rows.extend(uptime.map(|share| (period, format!("{share} of rounds without bans"))));
-    }
-    rows.extend(with_bans.map(|share| ("uptime 90 d", format!("{} of all rounds, with bans", share.percent))));
-    let figures =
-        known_figures(std::slice::from_ref(node), |name| name.starts_with("failures") || name.starts_with("down"));
+    rows.extend(uptime.map(|share| ("uptime", share.to_string())));
+    let figures = known_figures(std::slice::from_ref(node), |_| true);
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
     if let Some(accepted) = &node.outdated {
         let version = field(&node.version);
@@ -389,6 +404,22 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
     }
 
     #[test]
+    fn an_excused_dead_node_is_not_just_good() {
+        let node = NodeView {
+            condition: Some("doubtful".into()),
+            excuse: Some(view::NodeExcuse { kind: "reconnecting".into(), until_round: Some(9) }),
+            last_served_ms: Some(1_000),
+            ..follower()
+        };
+        let table = nodes_text(std::slice::from_ref(&node));
+        assert!(table.contains("follower  doubtful   good"), "{table}");
+        let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
+        let rows =
+            "condition     doubtful\nlast served   1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
+        assert!(text.contains(rows), "{text}");
+    }
+
+    #[test]
     fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
         let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
         let table = nodes_text(std::slice::from_ref(&node));
@@ -422,9 +453,9 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
             reason,
             ..NodeDetail::default()
         };
-        let with_bans = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
+        let uptime = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
         check(
-            &node_text(&detail, Some(decode(&with_bans).unwrap())),
+            &node_text(&detail, Some(decode(&uptime).unwrap())),
             "
 node          8a
 name          follower-1
@@ -438,8 +469,7 @@ version       0.6.0
 protocol      0.1
 stream open   no
 in the queue  no
-uptime 24 h   75 % of rounds without bans
-uptime 90 d   50 % of all rounds, with bans
+uptime        50 % (up in 3 of 6 rounds on 1 day)
 ",
         );
     }

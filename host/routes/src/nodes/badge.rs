@@ -1,11 +1,14 @@
 //! A member's state and uptime as an image that its owner can embed.
 
 use api::problem::Problem;
-use api::view::MemberCounts;
+use api::view::UptimeShare;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
+use kernel::State as Cluster;
 use kernel::base::format::pluralize;
+use kernel::members::{Member, QueueState};
+use kernel::round::facts::Condition;
 use kernel::{Digest, NodeId, Standing, is_name};
 use rest::tag::IfNoneMatch;
 
@@ -20,11 +23,13 @@ use crate::rounds::days::DailyPresence;
 const GREEN: &str = "#16794f";
 const YELLOW: &str = "#7d5600";
 const RED: &str = "#b3202c";
+const BLUE: &str = "#1b56bf";
+const VIOLET: &str = "#6d3fb8";
 const GREY: &str = "#555f6e";
 /// Space on each side of a text, pixels.
 const PADDING: usize = 6;
 
-/// Returns a badge with a member's name, its state, and its share of rounds up in the last 90 days.
+/// Returns a badge with a member's name, its condition, and its uptime in the last 90 days.
 ///
 /// It shows this super's state, and needs no leader. A replaced key shows its successor, so embedded badges keep
 /// working. Caches may store it for a minute, unless reads need a token.
@@ -42,14 +47,8 @@ pub async fn node_badge(
     let member = app.read(Freshness::LOCAL, move |state| {
         let node = state.latest_key(&node);
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-        let mut counts = MemberCounts::default();
-        counts.add(&node, member, state);
-        let (word, color) = match counts.others().next() {
-            _ if own_trouble(state, has_leader, now_ms).is_some() => ("unknown", YELLOW),
-            Some((_, word)) => (word, if counts.down + counts.banned + counts.expelled > 0 { RED } else { YELLOW }),
-            None if member.hot.standing == Standing::Suspended => ("suspended", RED),
-            None => ("up", GREEN),
-        };
+        let is_current = own_trouble(state, has_leader, now_ms).is_none();
+        let (word, color) = if is_current { state_field(&node, member, state) } else { ("unknown", YELLOW) };
         // A name has no character that XML interprets.
         let name = if is_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
         Ok::<_, Problem>((node, name, word, color))
@@ -57,14 +56,53 @@ pub async fn node_badge(
     let (node, name, word, color) = member.await?.body?;
     let ReadResponse { freshness, applied, body: days } =
         DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
-    let share = days
-        .total
-        .map(|total| (format!("up in {} of rounds, {}", total.percent, pluralize(&total.days, "day", "days")), GREY));
+    let share = days.total.map(|total| (uptime_text(&total), GREY));
     let image = draw([(name, "#2b3340"), (word.to_owned(), color)].into_iter().chain(share));
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
     let headers = [(header::CACHE_CONTROL, caching), (header::CONTENT_SECURITY_POLICY, "default-src 'none'")];
     Ok((headers, Tagged::cacheable(read, &known)))
+}
+
+/// The word for a member's state, and its colour.
+fn state_field(node: &NodeId, member: &Member, state: &Cluster) -> (&'static str, &'static str) {
+    if state.check_key(node).is_err() {
+        return ("expelled", RED);
+    }
+    if member.retirement().is_some() {
+        return ("retired", YELLOW);
+    }
+    let condition = state.facts_of(member).condition;
+    match member.ban(state.meta.settled) {
+        Some(ban) if !ban.is_over => return ("banned", RED),
+        // The standing stays `banned` until the member connects again.
+        Some(_) if condition == Condition::Out => return ("down", RED),
+        Some(_) | None => {}
+    }
+    match condition {
+        Condition::Up if member.hot.standing == Standing::Suspended => ("suspended", RED),
+        Condition::Up => ("up", GREEN),
+        Condition::Down => ("down", RED),
+        Condition::Doubtful => ("doubtful", VIOLET),
+        Condition::Maintenance => ("maintenance", BLUE),
+        Condition::Unobserved => ("unknown", YELLOW),
+        Condition::Out if member.hot.queue_state == QueueState::OutOutdated => ("outdated", YELLOW),
+        Condition::Out => ("left", YELLOW),
+    }
+}
+
+/// A short form of the uptime. It names doubt, maintenance and missing results from 1 % of all rounds on.
+fn uptime_text(total: &UptimeShare) -> String {
+    let all = total.rounds + total.maintenance + total.unknown;
+    let mut text = format!("uptime {}, {}", total.percent, pluralize(&total.days, "day", "days"));
+    for (rounds, what) in
+        [(total.suspect, "doubtful"), (total.maintenance, "in maintenance"), (total.unknown, "unknown")]
+    {
+        if 100 * rounds >= all {
+            text += &format!(", {} {what}", pluralize(&rounds, "round", "rounds"));
+        }
+    }
+    text
 }
 
 /// Draws texts side by side, each on its colour. They must have no character that XML interprets.

@@ -1,7 +1,7 @@
 //! Counts of members, for clients that would otherwise read the whole list.
 
 use api::problem::Problem;
-use api::view::{HeldMember, MemberSummary, NetworkHealth, OldPoolView, non_empty};
+use api::view::{HeldMember, MemberSummary, MembersByActivity, NetworkHealth, OldPoolView, PoolHealth, non_empty};
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
@@ -33,18 +33,31 @@ pub async fn member_summary(
         ..MemberSummary::default()
     };
     let ((has_leader, now_ms), pool) = (leader_and_time(&app.part), app.caches.pool.clone());
-    let finish = move |(summary, _): (MemberSummary, RoundId), state: &Cluster| {
+    let finish = move |Tally { summary, members, .. }: Tally, state: &Cluster| {
         let has_check = state.check_mode() != CheckMode::Off && state.active(Slot::Check).is_some();
-        let old = own_trouble(state, has_leader, now_ms).or_else(|| OldPoolView::of(state).map(|old| old.reason));
-        let health =
-            NetworkHealth::of(&summary.counts, has_check.then(|| pool.of(state).len() as u64), old, state.meta.suspect);
+        let pool = has_check.then(|| PoolHealth {
+            size: pool.of(state).len() as u64,
+            old: OldPoolView::of(state).map(|old| old.reason),
+            is_enforced: state.check_mode() == CheckMode::Enforce,
+        });
+        let health = NetworkHealth::of(&members, pool, own_trouble(state, has_leader, now_ms), state.meta.suspect);
         MemberSummary { text: summary.counts.text(), health, ..summary }
     };
-    app.fold_members(freshness, (empty, RoundId(0)), add_member, finish).await
+    let tally = Tally { summary: empty, members: MembersByActivity::default(), held_at: RoundId(0) };
+    app.fold_members(freshness, tally, add_member, finish).await
 }
 
-/// `held_at` is the round of the members in `held`.
-fn add_member((summary, held_at): &mut (MemberSummary, RoundId), node: &NodeId, member: &Member, state: &Cluster) {
+/// The members that were counted so far.
+#[derive(Clone, Debug)]
+struct Tally {
+    summary: MemberSummary,
+    members: MembersByActivity,
+    /// The round of the members in `held`.
+    held_at: RoundId,
+}
+
+fn add_member(Tally { summary, members, held_at }: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
+    members.add(node, member, state);
     let hot = &member.hot;
     if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
         *count += 1;

@@ -4,14 +4,15 @@ use std::ops::RangeInclusive;
 
 use api::problem::Problem;
 use api::text::format_utc;
-use api::view::{Percent, ShareWithBans};
+use api::view::{Percent, UptimeShare};
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::members::Member;
+use kernel::round::facts::ConditionCounts;
 use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;
-use store::{PRESENCE_DAYS, PresenceDay, PresenceSums, Store};
+use store::{PRESENCE_DAYS, PresenceDay, Store};
 use utoipa::ToSchema;
 
 use crate::App;
@@ -27,10 +28,10 @@ pub struct DailyPresence {
     /// All 90 days, oldest first. The last one is today by the cluster's time.
     pub days: Vec<DayView>,
     /// The sum of these days; null without data.
-    pub total: Option<ShareWithBans>,
+    pub total: Option<UptimeShare>,
 }
 
-/// The rounds of one day. For the network, each round counts once for each member.
+/// The rounds of one day. For the network, each round counts once for each member that had served within a day.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct DayView {
     /// The day in UTC, such as `2026-11-30`.
@@ -39,39 +40,45 @@ pub struct DayView {
     pub rounds: u64,
     /// Rounds up.
     pub up: u64,
-    /// Rounds without an answer, or with a failed enforced check.
+    /// Rounds without an answer, or with a failed enforced check, with or without a strike.
     pub down: u64,
     /// Rounds outside of the queue, as after a ban or a goodbye. The time after a retirement or an expulsion is left out.
     pub out: u64,
-    /// Rounds without a fair chance to answer. For one member, also its suspect rounds.
+    /// Doubtful rounds: the supers saw no service, but may be the cause, as in a suspect round.
+    pub suspect: u64,
+    /// Rounds without service during declared maintenance.
+    pub maintenance: u64,
+    /// Rounds in which no super could look.
     pub unknown: u64,
-    /// `up` in per cent of `up`, `down` and `out`; null if there is no data.
+    /// `up` in per cent of `up`, `down`, `suspect` and `out`; null if there are no such rounds.
     pub up_percent: Option<Percent>,
+    /// The longest time in which the cluster settled no round, ms; null without rounds of feature level 7.
+    pub longest_pause_ms: Option<u64>,
 }
 
 impl DailyPresence {
     pub(crate) fn of(stored: &[PresenceDay], now_ms: u64) -> Self {
         let today = now_ms / DAY_MS;
-        let view = |day: u64| {
+        let (mut days, mut total, mut counted_days) = (Vec::new(), ConditionCounts::default(), 0);
+        for day in today.saturating_sub(PRESENCE_DAYS - 1)..=today {
             let stored = stored.iter().find(|stored| stored.day == day).copied().unwrap_or_default();
-            let PresenceSums { up, down, unknown, out } = stored.sums;
-            let date = format_utc(day * DAY_MS).chars().take(10).collect();
-            DayView {
-                date,
+            let sums = stored.sums;
+            total.add_all(&sums);
+            counted_days += u64::from(sums.counted() > 0);
+            days.push(DayView {
+                date: format_utc(day * DAY_MS).chars().take(10).collect(),
                 rounds: stored.rounds,
-                up,
-                down,
-                out,
-                unknown,
-                up_percent: Percent::of_share(up, up + down + out),
-            }
-        };
-        let days: Vec<DayView> = (today.saturating_sub(PRESENCE_DAYS - 1)..=today).map(view).collect();
-        let (rounds_up, rounds) =
-            days.iter().fold((0, 0), |(up, all), day| (up + day.up, all + day.up + day.down + day.out));
-        let with_data = days.iter().filter(|day| day.up_percent.is_some()).count() as u64;
-        let total = Percent::of_share(rounds_up, rounds);
-        Self { days, total: total.map(|percent| ShareWithBans { days: with_data, rounds_up, rounds, percent }) }
+                up: sums.up,
+                down: sums.down,
+                out: sums.out,
+                suspect: sums.doubtful,
+                maintenance: sums.maintenance,
+                unknown: sums.unobserved,
+                up_percent: Percent::of_share(sums.up, sums.counted()),
+                longest_pause_ms: stored.longest_pause_ms(now_ms),
+            });
+        }
+        Self { days, total: UptimeShare::of(&total, counted_days) }
     }
 
     /// Returns the step of a read of history that builds the view.
@@ -102,7 +109,7 @@ pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -
     member.profile.joined.plus(2)..=if has_ended { member.hot.left_at } else { state.meta.settled }
 }
 
-/// Returns the presence of all members on each of the last 90 days, with bans counted.
+/// Returns the network's uptime on each of the last 90 days.
 #[utoipa::path(get, path = "/v1/days", tag = "read", params(ReadQuery), responses((status = 200, body = DailyPresence)))]
 pub async fn network_days(
     State(app): State<App>,
@@ -112,7 +119,7 @@ pub async fn network_days(
     app.history(freshness, Store::presence_days, DailyPresence::finish(&app)).await
 }
 
-/// Returns a member's presence on each of the last 90 days, with bans counted.
+/// Returns a member's uptime on each of the last 90 days.
 #[utoipa::path(get, path = "/v1/nodes/{node}/days", tag = "read",
     params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
     responses((status = 200, body = DailyPresence)))]

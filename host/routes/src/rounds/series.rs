@@ -1,10 +1,11 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
 use api::problem::{Code, Problem};
-use api::view::HistoryLinks;
+use api::view::{Conditions, HistoryLinks};
 use axum::extract::State;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{NodeId, RoundId, RoundRecord};
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
@@ -64,6 +65,10 @@ pub struct RoundBucket {
     pub banned: u64,
     /// Members that had left the queue without a ban, and were neither retired nor expelled.
     pub left: u64,
+    /// The members that had served within a day, by their condition. Unlike the counts above, no excuse changes these.
+    pub conditions: Conditions,
+    #[serde(skip)]
+    condition_sums: ConditionCounts,
     /// Points issued.
     pub issued: i64,
     /// Fuel that the reward policy used.
@@ -84,6 +89,8 @@ impl RoundBucket {
         self.unknown += u64::from(unknown);
         self.banned += u64::from(record.banned.unwrap_or_default());
         self.left += u64::from(record.left.unwrap_or_default());
+        self.condition_sums.add_all(&record.network_conditions());
+        self.conditions = self.condition_sums.into();
         self.issued = self.issued.saturating_add(record.issued.0);
         self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
         self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));
@@ -141,6 +148,10 @@ pub struct NodeRound {
     pub suspect: bool,
     /// Whether the member was in the queue.
     pub queued: bool,
+    /// The round in one word for people, as in `/v1/nodes`.
+    pub condition: &'static str,
+    /// What the supers saw, as in `/v1/nodes`; null if the member was banned or had left.
+    pub observation: Option<&'static str>,
     /// `up` or `down`; null if the member was not in the queue, or had no fair chance to answer.
     pub presence: Option<&'static str>,
     /// Whether it answered, and was down because its service failed the check.
@@ -173,11 +184,14 @@ pub async fn node_rounds(
             // History may have deleted the round meanwhile.
             let Some(record) = store.round(head.round)? else { continue };
             let at = record.members.binary_search(&number).ok();
+            let facts = record.facts_of(number);
             rounds.push(NodeRound {
                 round: record.round.0,
                 time_ms: record.now_ms,
                 suspect: record.guard_result.is_suspect(),
                 queued: at.is_some(),
+                condition: facts.map_or(Condition::Out, |facts| facts.condition).name(),
+                observation: facts.map(|facts| facts.observation.name()),
                 presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
                 failed_check: has_failed_check(&record, number),
                 points: at.and_then(|at| record.points.get(at).copied()),

@@ -192,7 +192,7 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
 fn a_retired_node_has_no_standing(tab: &mut Tab, site: &Site, follower: &Site) {
     run_as_owner(follower, &["retire", "--yes"]);
     tab.open(&site.api, "");
-    tab.see(".stat", "1 of 32 banned; not counting 1 retired");
+    tab.see(".stat", "1 of 32 banned or gone; not counting 1 retired");
     tab.see(".bars", "good1probation0warned0suspended0banned2retired1");
     tab.open(&site.api, "nodes/f-2");
     tab.see(".stat", "Standingretired");
@@ -264,8 +264,8 @@ fn new_screens_fit_a_phone(tab: &mut Tab, api: &str) {
 fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
     tab.open(api, "");
     tab.see(".health .warn", "degraded: 2 of 4 nodes are up.");
-    tab.see(".stat", "2 of 42 banned");
-    tab.see(".u-legend", "Up2Down, banned or left2Unknown0");
+    tab.see(".stat", "2 of 42 banned or gone");
+    tab.see(".u-legend", "Up2Down, banned or left2Doubtful0Maintenance0Unknown0");
     tab.wait_for(
         "(document.querySelector('.days input').focus(), document.querySelectorAll('.days .day').length === 90)",
     );

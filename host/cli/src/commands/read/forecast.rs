@@ -119,9 +119,9 @@ fn ranking_text(network: &NetworkForecast, nodes: &[NodeView], hours: &str) -> S
     if nodes.is_empty() {
         return format!("{summary}\n");
     }
-    let figures = known_figures(nodes, |name| !name.ends_with("_hour_percent"));
+    let figures = known_figures(nodes, |_| true);
     let headings: Vec<_> = ["name", "key"].into_iter().chain(figures.iter().map(|figure| figure.heading)).collect();
-    let mut columns = Columns::new(&headings).hiding_first(&["up/counted 30 d"]);
+    let mut columns = Columns::new(&headings);
     for node in nodes {
         let figures = figures.iter().map(|figure| field(&figure.text(node)));
         columns.row([field(&node.name), short(&node.node)].into_iter().chain(figures));
@@ -188,10 +188,7 @@ mod tests {
             NetworkForecast { hours_until_forecasts: 1, forecasts: 0, horizons: Vec::new(), uptime: Vec::new() };
         let text = ranking_text(&network, &[node], "6");
         assert!(text.starts_with("Forecasts begin in 1 hour,"), "{text}");
-        assert!(
-            text.ends_with("name  key       up/counted 24 h  failures 7 d\na     8a88e3dd  99.99 %          3\n"),
-            "{text}"
-        );
+        assert!(text.ends_with("name  key       failures 7 d\na     8a88e3dd  3\n"), "{text}");
     }
 
     #[test]

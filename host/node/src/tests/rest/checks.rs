@@ -164,7 +164,7 @@ async fn a_client_can_tell_an_old_pool_from_an_empty_one_and_one_that_is_off() {
         json!(["stale", "all_failed", before["round"], before["entries"]])
     );
     let health = rig.read("/v1/followers/summary").await["health"].take();
-    assert_eq!(json!([health["state"], health["pool"]]), json!(["degraded", 6]), "{health}");
+    assert_eq!(json!([health["state"], health["pool"]]), json!(["healthy", 6]), "{health}");
     rig.set_mode("off").await;
     rig.set_mode("observe").await;
     let empty = rig.get("/v1/pool").await;

@@ -87,7 +87,7 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     assert_eq!(fresh["verdict"], json!({ "standing": "banned", "strikes": 2, "rounds": 5 }));
     let day = &fresh["reliability"]["uptime"][1];
     assert_eq!(json!([day["rounds_up"], day["rounds_down"], day["median_percent"]]), json!([1, 2, 100.0]));
-    assert_says(&fresh, &["(1 of 3 rounds without bans); the", "With bans, it was up in 25 % (1 of 4 rounds on "]);
+    assert_says(&fresh, &["Its uptime is 25 % (up in 1 of 4 rounds on "]);
     let days = rig.read(&format!("/v1/nodes/{}/days", key(1).id())).await;
     assert_eq!(fresh["reliability"]["with_bans"], days["total"]);
     let lasting = [

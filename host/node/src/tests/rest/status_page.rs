@@ -1,6 +1,6 @@
 //! The health of the network, presence by day, and badges.
 
-use api::payload::{KeyReplacementPayload, OwnerPayload, RetirementPayload};
+use api::payload::{KeyReplacementPayload, MaintenancePayload, OwnerPayload, RetirementPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use kernel::round::guard;
@@ -38,8 +38,11 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     assert!(rig.read("/v1/rounds").await["since"]["round"].as_u64() > Some(6), "the rounds of tomorrow are deleted");
 
     let network = rig.read("/v1/days").await;
-    assert_eq!(json!([sums(&network, 2), sums(&network, 0)]), json!([[7, 1, 8, 0], [29, 0, 20, 0]]));
-    assert_eq!(json!([network["days"][87]["up_percent"], network["days"][88]["up_percent"]]), json!([43.75, null]));
+    // The banned node and the one that left have never served, so they count only in their own bars.
+    assert_eq!(json!([sums(&network, 2), sums(&network, 0)]), json!([[7, 1, 0, 0], [29, 0, 0, 0]]));
+    assert_eq!(json!([network["days"][87]["up_percent"], network["days"][88]["up_percent"]]), json!([87.5, null]));
+    let pause_ms = network["days"][87]["longest_pause_ms"].as_u64().unwrap();
+    assert!(pause_ms > DAY_MS - 60_000, "the supers missed almost the whole day");
     for (node, first, last) in [
         (1, [3, 1, 0, 0], [10, 0, 0, 0]),
         (2, [0, 0, 4, 0], [0, 0, 10, 0]),
@@ -53,22 +56,55 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     let bucket = rig.read("/v1/rounds/series?limit=1").await["buckets"][0].take();
     assert_eq!(json!([bucket["up"], bucket["banned"], bucket["left"]]), json!([3, 1, 1]));
     let health = rig.read("/v1/followers/summary").await["health"].take();
-    assert_eq!(health["text"], "The network is degraded: 3 of 5 nodes are up.");
+    assert_eq!(health["text"], "The network is healthy: 3 of 3 nodes are up.");
+    assert_eq!(json!([health["nodes"], health["inactive"]]), json!([5, 2]));
 }
 
 #[tokio::test]
-async fn a_suspect_round_counts_against_the_network_but_against_no_node() {
+async fn a_suspect_round_is_doubtful_for_the_network_the_node_and_its_badge() {
     let mut rig = Rig::new().await.with_followers(12).await;
     rig.raise_level().await;
     rig.settle(&[]).await;
     let (down, now_ms) = ([1, 2, 3, 4, 5, 6, 7, 8, 9], rig.group.now_ms());
     rig.settle_with(&down, now_ms, |report, state| report.guard_result = guard::evaluate(report, state)).await;
     let health = rig.read("/v1/followers/summary").await["health"].take();
-    assert_eq!(health["text"], "The network seems to be mostly down: 3 of 12 nodes are up.");
-    assert_eq!(rig.read("/v1/days").await["total"]["percent"], 62.5, "12 and 3 of 12");
-    for node in [1, 12] {
-        assert_eq!(sums(&rig.read(&format!("/v1/nodes/follower-{node}/days")).await, 0), json!([1, 0, 0, 1]));
+    assert_eq!(health["text"], "The network seems to be mostly down: 3 of 12 nodes are up, and 9 are doubtful.");
+    for (path, percent, doubtful) in [("", 62.5, 9), ("/nodes/follower-1", 50.0, 1), ("/nodes/follower-12", 100.0, 0)] {
+        let days = rig.read(&format!("/v1{path}/days")).await;
+        let found = json!([days["total"]["percent"], days["total"]["suspect"], days["days"][89]["down"]]);
+        assert_eq!(found, json!([percent, doubtful, 0]), "{path}");
     }
+    let node = rig.read("/v1/nodes/follower-1").await;
+    assert_eq!(json!([node["condition"], node["excuse"]["kind"]]), json!(["doubtful", "suspect_round"]));
+    assert!(node["last_served_ms"].is_u64(), "{node}");
+    assert_eq!(rig.read("/v1/nodes/follower-1/rounds?limit=1").await["rounds"][0]["condition"], "doubtful");
+    assert_eq!(rig.read("/v1/rounds/series?limit=1").await["buckets"][0]["conditions"]["doubtful"], 9);
+    let badge = rig.get("/v1/nodes/follower-1/badge.svg").await.text;
+    assert!(badge.contains("; doubtful; uptime 50 %, 1 day, 1 round doubtful<"), "{badge}");
+}
+
+#[tokio::test]
+async fn maintenance_is_named_and_lowers_neither_health_nor_uptime() {
+    let mut rig = Rig::new().await.with_followers(4).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    let start_ms = rig.group.now_ms() + 60_000;
+    let window = json!({ "sequence": 1, "start_ms": start_ms, "duration_ms": 600_000 });
+    rig.send::<MaintenancePayload>(&[1], window).await.ok();
+    rig.settle_at(&[1], start_ms + 30_000).await;
+    // The node stays in maintenance after its goodbye.
+    rig.propose(Command::Leave(Leave { node: key(1).id(), now_ms: start_ms + 31_000 })).await;
+    for after_ms in [40_000, 50_000] {
+        rig.settle_at(&[1], start_ms + after_ms).await;
+    }
+    let health = rig.read("/v1/followers/summary").await["health"].take();
+    assert_eq!(health["text"], "The network is healthy: 3 of 3 nodes are up, and 1 other is in maintenance.");
+    for path in ["/v1/days", "/v1/nodes/follower-1/days"] {
+        let total = rig.read(path).await["total"].take();
+        assert_eq!(json!([total["percent"], total["maintenance"]]), json!([100.0, 3]), "{path}");
+    }
+    let badge = rig.get("/v1/nodes/follower-1/badge.svg").await.text;
+    assert!(badge.contains("; maintenance; uptime 100 %") && badge.contains("3 rounds in maintenance"), "{badge}");
 }
 
 #[tokio::test]
@@ -78,7 +114,7 @@ async fn a_badge_follows_its_node_and_can_be_cached() {
     let path = format!("/v1/nodes/{}/badge.svg", id(1));
     rig.settle(&[]).await;
     let first = rig.get(&path).await;
-    assert!(first.text.contains("<title>follower-1; up; up in 100 % of rounds, 1 day</title>"), "{}", first.text);
+    assert!(first.text.contains("<title>follower-1; up; uptime 100 %, 1 day</title>"), "{}", first.text);
     assert_eq!([&first.headers["content-type"], &first.headers["cache-control"]], ["image/svg+xml", "max-age=60"]);
     let again = Request::get(&path).header("if-none-match", &first.headers["etag"]).body(Body::empty()).unwrap();
     assert_eq!(rig.ask(again).await.status, StatusCode::NOT_MODIFIED);
@@ -91,6 +127,6 @@ async fn a_badge_follows_its_node_and_can_be_cached() {
         rig.settle(&[]).await;
     }
     let banned = rig.get(&path).await.text;
-    assert!(banned.contains("follower-1; banned; up in ") && !banned.contains("100 %"), "{banned}");
+    assert!(banned.contains("follower-1; banned; uptime ") && !banned.contains("100 %"), "{banned}");
     assert_eq!(rig.get("/v1/nodes/%3Cscript%3E/badge.svg").await.code(), "bad_path");
 }

@@ -9,7 +9,8 @@ const TONES = {
   warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
   severe: ["suspended", "check failed"],
   bad: ["banned", "expelled", "down", "failed", "refused", "disconnected"],
-  info: ["probation", "scheduled", "shadow", "staged", "planned"],
+  info: ["probation", "scheduled", "shadow", "staged", "planned", "maintenance"],
+  doubt: ["doubtful"],
 };
 export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];
 export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].includes(word)) ?? "plain";
@@ -20,6 +21,10 @@ export const connection = (isConnected) => badge(isConnected ? "connected" : "di
 export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.node}">${nodeName(node)}</a>`;
 /** An expelled or retired node keeps its last standing, which no longer means anything. */
 export const standingOf = (node) => (node.expelled ? "expelled" : node.retired ? "retired" : node.standing);
+const CONDITION_WORDS = { unobserved: "unknown", out: "not pinged" };
+/** A follower, or one of its rounds, in one word. */
+export const conditionOf = ({ condition, observation }) =>
+  condition === "down" && observation === "failed_check" ? "check failed" : (CONDITION_WORDS[condition] ?? condition);
 const keepFlag = (part, at) => (at % 2 ? html`<span class="nowrap">${part}</span>` : part);
 /** A key or command, which one click selects. No line ends inside a flag. */
 export const code = (text) => text &&

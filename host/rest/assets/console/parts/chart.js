@@ -7,7 +7,7 @@ import { empty } from "./basics.js";
 import { theme } from "./shell.js";
 
 /** Lines differ in their dashes as well as in their colours. */
-const DASHES = [[], [7, 4], [2, 3]];
+const DASHES = [[], [7, 4], [2, 3], [12, 3], [1, 6]];
 const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
 
 /** A canvas cannot read CSS variables, so an element resolves them. */
@@ -70,7 +70,7 @@ function createPlot(element, kind, lines, height, rows) {
     cursor: { y: false, drag: { x: false } },
     legend: {
       markers: {
-        dash: (_, series) => ["solid", "dashed", "dotted"][series - 1],
+        dash: (_, series) => ["solid", "dashed", "dotted", "dashed", "dotted"][series - 1],
         stroke: (_, series) => `var(--${lines[series - 1].color})`,
         fill: () => null,
       },

@@ -2,20 +2,18 @@
 
 import { html, useState } from "../vendor/preact.js";
 import { count, time } from "../lib/format.js";
-import { STANDINGS, empty, toneOf } from "./basics.js";
+import { STANDINGS, conditionOf, empty, toneOf } from "./basics.js";
 import { CHECK_FAILED } from "./checks.js";
 
-function presenceOf(round) {
-  if (round.queued === false) return "not pinged";
-  return round.presence === "down" && round.failed_check ? CHECK_FAILED : (round.presence ?? "unknown");
-}
+/** The legend has these words only if a round needs them. */
+const RARE = [CHECK_FAILED, "doubtful", "maintenance"];
 
 export const presenceMark = (word) => html`<i class="presence" data-is=${word}></i>`;
 const standingMark = (word) => html`<i class="standing ${toneOf(word)}">${word !== "good" && word?.[0]}</i>`;
 
 function describe(round) {
   const points = round.points != null && count(round.points, "point");
-  const facts = [presenceOf(round), round.standing, points, round.suspect && "suspect round"];
+  const facts = [conditionOf(round), round.standing, points, round.suspect && "suspect round"];
   const when = round.time_ms ? ` at ${time(round.time_ms)}` : "";
   return `Round ${round.round}${when}: ${facts.filter(Boolean).join(", ")}`;
 }
@@ -38,14 +36,14 @@ export function Strip({ rounds, selected, onSelect }) {
   const [pointed, setPointed] = useState(null);
   if (rounds.length === 0) return empty("No round has been settled for this node yet.");
   const current = rounds.find(({ round }) => round === (pointed ?? selected)) ?? rounds.at(-1);
-  const hasFailedCheck = rounds.some((round) => presenceOf(round) === CHECK_FAILED);
-  const presences = ["up", "down", hasFailedCheck && CHECK_FAILED, "unknown", "not pinged"].filter(Boolean);
+  const rare = RARE.filter((word) => rounds.some((round) => conditionOf(round) === word));
+  const presences = ["up", "down", ...rare, "unknown", "not pinged"];
   const cell = (round) => html`
     <button key=${round.round} class=${round.suspect ? "suspect" : ""} tabindex=${round === current ? 0 : -1}
       aria-label=${describe(round)} aria-current=${round.round === selected}
       onFocus=${() => setPointed(round.round)} onPointerEnter=${() => setPointed(round.round)}
       onClick=${() => onSelect?.(round.round)}>
-      ${presenceMark(presenceOf(round))}${standingMark(round.standing)}
+      ${presenceMark(conditionOf(round))}${standingMark(round.standing)}
     </button>`;
   return html`
     <div class="strip" role="toolbar" aria-label="Rounds, oldest first"

@@ -17,11 +17,13 @@ import {
   Stat,
   badge,
   code,
+  conditionOf,
   nodeLink,
   standingOf,
   withCode,
 } from "../parts/basics.js";
 import { BarChart } from "../parts/chart.js";
+import { uptimeNote } from "../parts/days.js";
 import { Download } from "../parts/download.js";
 import { NodePicker } from "../parts/node-picker.js";
 import { Payments } from "../parts/payments.js";
@@ -47,12 +49,14 @@ function amountColumns({ total }) {
 const totalsOf = (columns, earnings) =>
   Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
 
-const UPTIME = "Rounds up, 30 days, without bans";
-const WITH_BANS = "90 days, with bans";
-/** The share with bans takes a request for each node, so longer lists leave it to the nodes' pages. */
+const UPTIME = "Uptime, 90 days";
+/** The uptime takes a request for each node, so longer lists leave it to the nodes' pages. */
 const MAX_SHARES = 50;
 
-const ShareWithBans = ({ node }) => percent(useResource(`v1/nodes/${node}/days`, { gapMs: 60_000 }).data?.total?.percent);
+function Uptime({ node }) {
+  const total = useResource(`v1/nodes/${node}/days`, { gapMs: 60_000 }).data?.total;
+  return total ? html`${percent(total.percent)}<div class="muted">${uptimeNote(total)}</div>` : NONE;
+}
 
 function NodeTable({ earnings, states, onRemove }) {
   const state = (row) => states.get(row.node);
@@ -61,11 +65,10 @@ function NodeTable({ earnings, states, onRemove }) {
     html`<button class="link" aria-label="Remove ${nodeName(row)}" onClick=${() => onRemove(row.node)}>Remove</button>`;
   const columns = {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
+    Condition: (row) => badge(state(row) && conditionOf(state(row))),
     Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
-    Presence: (row) => badge(state(row) && (state(row).queued ? (state(row).presence ?? "unknown") : "not pinged")),
-    [UPTIME]: (row) => percent(state(row)?.uptime_month_percent),
     ...(earnings.nodes.length <= MAX_SHARES && {
-      [WITH_BANS]: (row) => (state(row) ? html`<${ShareWithBans} node=${row.node} />` : NONE),
+      [UPTIME]: (row) => (state(row) ? html`<${Uptime} node=${row.node} />` : NONE),
     }),
     ...amounts,
     "Balance today": (row) => number(row.earned),
@@ -83,8 +86,8 @@ function NodeTable({ earnings, states, onRemove }) {
     "Balance today": number(sum(earnings.nodes.map((row) => row.earned))),
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
-    essential=${["Node", "Standing", "Points", "List"]}
-    numbers=${[UPTIME, WITH_BANS, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
+    essential=${["Node", "Condition", "Points", "List"]}
+    numbers=${[UPTIME, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
 }
 
 function PeriodTable({ earnings }) {
@@ -108,7 +111,7 @@ function Report({ earnings, selection, period, path, onRemove }) {
     nodes.length > 0 && (selection.owner || nodes.length <= MAX_KEYS) ? `v1/nodes?limit=1000&${filter}` : null,
   ).data?.nodes;
   const states = new Map(listed?.map((node) => [node.node, node]));
-  const up = listed?.filter((node) => node.queued && node.presence === "up").length;
+  const up = listed?.filter((node) => node.condition === "up").length;
   const troubled = listed?.filter((node) => !["good", "retired"].includes(standingOf(node))).length;
   const span = [...new Set([period.from, period.to])];
   const csv = html`<${Download} path="${path}&format=csv" name="earnings-${span.join("-to-")}.csv">Download as CSV<//>`;

@@ -13,20 +13,28 @@ import { NetworkDays } from "../parts/days.js";
 const BUCKETS = 120;
 /** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
 const STEPS = [1, 3, 18, 72];
+const conditionLine = (label, color, ...names) => ({
+  label,
+  color,
+  value: ({ conditions, rounds }) => names.reduce((sum, name) => sum + conditions[name], 0) / rounds,
+});
 const PRESENCE = [
-  meanLine("Up", "good", "up"),
+  conditionLine("Up", "good", "up"),
   // A ban or a goodbye takes a node out of the queue. Without those nodes, that would look like a recovery.
-  { label: "Down, banned or left", color: "bad", value: ({ down, banned, left, rounds }) => (down + banned + left) / rounds },
-  meanLine("Unknown", "muted", "unknown"),
+  conditionLine("Down, banned or left", "bad", "down", "out"),
+  conditionLine("Doubtful", "doubt", "doubtful"),
+  conditionLine("Maintenance", "info", "maintenance"),
+  conditionLine("Unknown", "muted", "unobserved"),
 ];
 const HEALTH_TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };
 
 function Health({ summary }) {
-  const { state, text, caveat } = summary.data.health;
+  const { state, text, caveat, active } = summary.data.health;
+  const isDoubtful = ["degraded", "down"].includes(state) && active.doubtful > active.down + active.out;
   // Old data cannot show that all is well.
   const notice = summary.error
     ? html`<${Notice} tone="plain" title="The state of the network is unknown: this super does not report it." />`
-    : html`<${Notice} tone=${HEALTH_TONES[state]} title=${text} hint=${caveat} />`;
+    : html`<${Notice} tone=${isDoubtful ? "doubt" : HEALTH_TONES[state]} title=${text} hint=${caveat} />`;
   return html`<section class="health" aria-label="Health">${notice}</section>`;
 }
 
@@ -34,11 +42,13 @@ function Stats({ status, counts, health }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
   const checks = status.service_checks;
-  const list = (states) => states.flatMap((state) => (counts?.[state] > 0 ? `${number(counts[state])} ${state}` : [])).join(", ");
-  const [missing, gone] = [["down", "unknown", "banned", "outdated", "left"], ["retired", "expelled"]].map(list);
-  const ofAll = (value) => (value == null ? NONE : `${number(value)} of ${number(health.nodes)}`);
+  const { up, down, doubtful, maintenance, unobserved, out } = health?.active ?? {};
+  const list = (states) => Object.entries(states).flatMap(([word, nodes]) => (nodes > 0 ? `${number(nodes)} ${word}` : [])).join(", ");
+  const missing = list({ down, doubtful, unknown: unobserved, "banned or gone": out });
+  const gone = list({ "in maintenance": maintenance, inactive: health?.inactive, retired: counts?.retired, expelled: counts?.expelled });
+  const ofAll = (value) => (value == null ? NONE : `${number(value)} of ${number(health.nodes - health.inactive - maintenance)}`);
   return html`<div class="stats">
-    <${Stat} label="Nodes up" value=${ofAll(counts?.up)} note=${[missing, gone && `not counting ${gone}`].filter(Boolean).join("; ")} />
+    <${Stat} label="Nodes up" value=${ofAll(up)} note=${[missing, gone && `not counting ${gone}`].filter(Boolean).join("; ")} />
     ${
       checks &&
       html`<${Stat} label=${html`<a href="#/pool">In the pool</a>`} value=${ofAll(health?.pool)}
@@ -50,11 +60,8 @@ function Stats({ status, counts, health }) {
   </div>`;
 }
 
-/** Ends the buckets with the present counts, which have the joins and bans since the last round, as the tiles do. */
-function endingWith(buckets, counts) {
-  if (!counts || buckets.length === 0) return buckets;
-  return buckets.with(-1, { ...buckets.at(-1), ...counts, left: counts.left + counts.outdated, rounds: 1 });
-}
+/** Leaves out the buckets from before a long pause of the supers, which would squeeze the others into a corner. */
+const within = (buckets, periodMs) => buckets.filter(({ time_ms: ms }) => !periodMs || buckets.at(-1).time_ms - ms <= 2 * periodMs);
 
 function Standings({ counts: { total }, shown_standings: standings }) {
   const row = (name, members) => html`<a href="#/nodes?standing=${name}">
@@ -74,8 +81,8 @@ export default function Network({ status, query }) {
   const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
   const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
     options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
-  const chart = (lines, height, counts) => html`<${Loaded} from=${series}>
-    ${({ buckets }) => html`<${Chart} rows=${endingWith(buckets, counts)} lines=${lines} height=${height} />`}
+  const chart = (lines, height) => html`<${Loaded} from=${series}>
+    ${({ buckets }) => html`<${Chart} rows=${within(buckets, step * BUCKETS * roundMs)} lines=${lines} height=${height} />`}
   <//>`;
   const sizes = [
     count(summary.data?.counts.total ?? status.members, "follower"),
@@ -92,7 +99,7 @@ export default function Network({ status, query }) {
     <${Stats} status=${status} ...${summary.data} />
     <${NetworkDays} />
     <${Attention} status=${status} />
-    <${Card} title="Presence" actions=${[legend, period]}>${chart(PRESENCE, 200, summary.data?.counts)}<//>
+    <${Card} title="Presence" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
     <div class="columns">
       <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
       <${Card} title="Standing"><${Loaded} from=${summary}>${(data) => html`<${Standings} ...${data} />`}<//><//>

@@ -16,6 +16,7 @@ import {
   Stat,
   badge,
   code,
+  conditionOf,
   connection,
   empty,
   standingOf,
@@ -23,7 +24,7 @@ import {
 } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
-import { NodeDays, useDays } from "../parts/days.js";
+import { NodeDays, uptimeNote, useDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Download } from "../parts/download.js";
 import { Advice, Explanation, explain, explainButton, useExplanation } from "../parts/explanation.js";
@@ -32,16 +33,18 @@ import { approveEndpoint, ban, expel, liftBan, withdrawEndpoint } from "../parts
 import { objectionList } from "../parts/objection.js";
 import { Payments } from "../parts/payments.js";
 import { Strip } from "../parts/strip.js";
-import { History, Table } from "../parts/table.js";
+import { History } from "../parts/table.js";
 
 const ROUNDS = 100;
 const POINTS = [{ label: "Points", color: "info", value: (round) => round.points ?? 0 }];
-const share = (value, up, rounds) =>
-  html`${percent(value)}<div class="muted">${number(up)} of ${count(rounds, "round")}</div>`;
-const UPTIME_COLUMNS = {
-  Last: (row) => row.period,
-  "Up, without bans": (row) => share(row.percent, row.rounds_up, row.rounds_up + row.rounds_down),
-  "Median node": (row) => percent(row.median_percent),
+const OBSERVATIONS = {
+  failed_check: "fails its check",
+  no_answer: "is connected, but does not answer",
+  not_seen: "is not seen by any super",
+};
+const CONDITION_HINTS = {
+  doubtful: "The supers may be the cause, so this is doubtful, and gives no strike.",
+  maintenance: "Its owner has declared maintenance.",
 };
 
 const MOVE_COLUMNS = {
@@ -76,6 +79,18 @@ function KeyNotices({ node, replaced }) {
     }`;
 }
 
+/** Says that a node does not serve, and since when, whoever is to blame. */
+function outageOf(node, cause) {
+  const fact = OBSERVATIONS[node.observation];
+  if (!fact) return null;
+  const since = node.last_served_ms ? `It last served at ${time(node.last_served_ms)}.` : "It has never served.";
+  const excuse = CONDITION_HINTS[node.condition] ?? (node.excuse && "It gets no strike for now; the explanation below says why.");
+  // The supers refuse a banned node, so its absence says nothing.
+  const isRefused = node.ban && !node.ban.over;
+  const text = cause?.text ?? (!isRefused && fact);
+  return { title: text && `${nodeName(node)} ${text}`, hint: [since, excuse].filter(Boolean).join(" ") };
+}
+
 function Notices({ node, cause }) {
   if (node.expelled) {
     return html`<${Notice} tone="bad" title="An operator has expelled this node"
@@ -89,11 +104,14 @@ function Notices({ node, cause }) {
     : node.earliest_return && `It can return at about ${time(node.earliest_return)}.`;
   const isGood = standing === "good";
   const left = node.probation_left ? `${count(node.probation_left, "round")} left.` : back;
-  const title = cause ? `${nodeName(node)} ${cause.text}` : capitalize(standing);
+  const outage = outageOf(node, cause);
+  const title = outage?.title || (cause ? `${nodeName(node)} ${cause.text}` : capitalize(standing));
+  const conditionTone = ["up", "out", "unobserved"].includes(node.condition) ? "warn" : toneOf(conditionOf(node));
   return html`
     ${
-      (!isGood || cause) &&
-      html`<${Notice} tone=${isGood ? "warn" : toneOf(standing)} title=${title} quote=${node.reason} hint=${left} />`
+      (!isGood || cause || outage) &&
+      html`<${Notice} tone=${isGood ? conditionTone : toneOf(standing)} title=${title} quote=${node.reason}
+      hint=${[outage?.hint, left].filter(Boolean).join(" ")} />`
     }
     ${cause?.kind !== "failed_check" && checkNotice(node.checks, "Its service")}
     ${node.warning && html`<${Notice} tone="warn" title=${capitalize(node.warning)} />`}
@@ -136,17 +154,15 @@ function Payouts({ node }) {
 function Member({ node, round, hasChecks }) {
   const path = `v1/nodes/${node.node}`;
   const history = useResource(path, { load: readRounds, gapMs: 1_000 });
-  // The medians take a pass over all nodes, so they are read often only while this node's uptime falls.
-  const gapMs = node.cause || node.ban ? 5_000 : 30_000;
-  const forecast = useResource(`${path} ${gapMs}`, { load: () => get(`${path}/forecast`), gapMs });
   const days = useDays(node);
+  const uptime = days.data?.total;
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
   const explanation = useExplanation(node, round);
   const { advice = [], last_incident: incident } = explanation.data ?? {};
   // The explanation is more exact about a silent node, and the node's own cause is fresher.
   const cause = node.cause?.kind === "silent" ? (explanation.data?.cause ?? node.cause) : node.cause;
   const needsAction =
-    standingOf(node) !== "good" || node.presence === "down" || !node.queued || node.check?.outcome === "failed";
+    standingOf(node) !== "good" || node.observation in OBSERVATIONS || !node.queued || node.check?.outcome === "failed";
   const adviceCard = html`<${Advice} advice=${advice} />`;
   const rounds = history.data
     ?.filter(({ round }) => round > node.joined_round)
@@ -159,9 +175,9 @@ function Member({ node, round, hasChecks }) {
     ${incidentNotice(node.standing, incident, incident && explainButton(incident.round, "Show why"))}
     ${needsAction && adviceCard}
     <div class="stats">
-      <${Stat} label="Standing" value=${badge(standingOf(node))} note=${count(node.strikes, "strike")} />
-      <${Stat} label="Rounds up, with bans" value=${percent(days.data?.total?.percent)}
-        note="last day without bans: ${percent(node.uptime_day_percent)}" />
+      <${Stat} label="Condition" value=${badge(conditionOf(node))} note="in the last round" />
+      <${Stat} label="Uptime" value=${percent(uptime?.percent)} note=${uptime && (uptimeNote(uptime) || `on ${count(uptime.days, "day")}`)} />
+      <${Stat} label="Standing" value=${badge(standingOf(node))} note=${node.ban?.over ? "the ban has ended" : count(node.strikes, "strike")} />
       <${Stat} label="Balance today" value=${number(node.earned)} note="${number(account?.penalties)} lost to penalties" />
       ${node.paid_out > 0 && html`<${Stat} label="Paid out" value=${number(node.paid_out)} note="points in all payouts" />`}
       <${Stat} label="Wallet" value=${number(node.wallet)} note="${number(account && account.claimed - account.paid_out)} claimed in all" />
@@ -178,17 +194,9 @@ function Member({ node, round, hasChecks }) {
     <${Card} title="Changes of standing" actions=${html`<a href="#/changes?node=${node.node}">In the change log</a>`}>
       <${History} path="${path}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
     <//>
-    <div class="columns">
-      <${Card} title="Earnings per round" actions=${[html`<a href="#/my-nodes?keys=${node.node}">By day and month</a>`, csv]}>
-        <${Loaded} from=${history}>${() => html`<${Chart} rows=${rounds} lines=${POINTS} height=${140} />`}<//>
-      <//>
-      <${Card} title="Uptime">
-        <${Loaded} from=${forecast}>
-          ${({ uptime }) => html`<${Table} rows=${uptime} columns=${UPTIME_COLUMNS} none="No round has been counted yet." />`}
-        <//>
-        <${Facts} of=${{ "Risk of going down within 24 h": percent(node.down_24h_percent) }} />
-      <//>
-    </div>`;
+    <${Card} title="Earnings per round" actions=${[html`<a href="#/my-nodes?keys=${node.node}">By day and month</a>`, csv]}>
+      <${Loaded} from=${history}>${() => html`<${Chart} rows=${rounds} lines=${POINTS} height=${140} />`}<//>
+    <//>`;
 }
 
 function Keys({ node }) {
@@ -261,6 +269,7 @@ export default function Node({ status, item, query }) {
     Protocol: node.outdated ? `${node.version}; the cluster accepts ${node.outdated}` : node.version,
     Joined: time(node.joined_ms),
     Class: node.class,
+    "Risk of going down within 24 h": percent(node.down_24h_percent),
   };
   return html`<${Page} title=${nodeName(node)} about=${code(node.node)} actions=${actions}>
     <${KeyNotices} node=${node} replaced=${query.replaced} />

@@ -16,11 +16,11 @@ import {
   Select,
   badge,
   code,
+  conditionOf,
   empty,
   nodeLink,
   standingOf,
 } from "../parts/basics.js";
-import { CHECK_FAILED } from "../parts/checks.js";
 
 /** The height of a row in `components.css`, px. */
 const ROW_HEIGHT = 40;
@@ -33,8 +33,7 @@ const hasChecks = () => Boolean(status.get().data?.service_checks);
 
 function presenceOf(node) {
   if (node.role !== "follower") return node.connected ? "up" : "down";
-  if (!node.queued || node.expelled || node.retired) return "not pinged";
-  return node.presence === "down" && node.answered ? CHECK_FAILED : (node.presence ?? "unknown");
+  return conditionOf(node);
 }
 
 const field = (title, name, format, style) => ({
@@ -47,19 +46,18 @@ const COLUMNS = {
   name: { title: "Node", value: nodeName, cell: nodeLink },
   key: field("Key", "node", short, "wide mono optional"),
   role: field("Role", "role", String, "wide"),
+  presence: { title: "Condition", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
   standing: {
     title: "Standing",
     value: (node) => node.standing && STANDINGS.indexOf(standingOf(node)),
     cell: (node) => badge(standingOf(node)),
   },
-  presence: { title: "Presence", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
   check: {
     title: "Check",
     style: "wide reason",
     value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
     cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
   },
-  uptime: field("Up/counted", "uptime_day_percent", percent, "wide number"),
   risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number optional"),
   rtt: field("Round trip", "rtt_us", roundTrip, "wide number optional"),
   version: field("Version", "software", (text) => text ?? NONE, "wide number"),
@@ -166,8 +164,7 @@ export default function Nodes({ query }) {
     <${Loaded} from=${list}>
       ${() =>
         rows.length > 0
-          ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />
-            <p class="muted wide">Up/counted: rounds up, of the last day's rounds without bans. A node's page also has the share with bans.</p>`
+          ? html`<${NodeTable} rows=${rows} total=${byName.length} sort=${sort} query=${query} />`
           : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
     <//>
   <//>`;
