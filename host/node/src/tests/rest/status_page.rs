@@ -23,7 +23,7 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     let options = RigOptions { history_bytes: 4_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(5).await;
     rig.raise_level().await;
-    let tomorrow = rig.group.now_ms().next_multiple_of(DAY_MS) + 1_000;
+    let tomorrow = rig.group.now_ms().next_multiple_of(DAY_MS);
     rig.decide(Operation::Ban { node: key(2).id(), rounds: 100 }).await;
     rig.propose(Command::Leave(Leave { node: key(3).id(), now_ms: rig.group.now_ms() })).await;
     rig.send::<RetirementPayload>(&[4], json!({ "sequence": 1 })).await.ok();
@@ -38,9 +38,9 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     assert!(rig.read("/v1/rounds").await["since"]["round"].as_u64() > Some(6), "the rounds of tomorrow are deleted");
 
     let network = rig.read("/v1/days").await;
-    // The banned node and the one that left have never served, so they count only in their own bars.
-    assert_eq!(json!([sums(&network, 2), sums(&network, 0)]), json!([[7, 1, 0, 0], [29, 0, 0, 0]]));
-    assert_eq!(json!([network["days"][87]["up_percent"], network["days"][88]["up_percent"]]), json!([87.5, null]));
+    // The banned node and the one that left count for the network until a day after they last served.
+    assert_eq!(json!([sums(&network, 2), sums(&network, 0)]), json!([[7, 1, 8, 0], [29, 0, 0, 0]]));
+    assert_eq!(json!([network["days"][87]["up_percent"], network["days"][88]["up_percent"]]), json!([43.75, null]));
     let pause_ms = network["days"][87]["longest_pause_ms"].as_u64().unwrap();
     assert!(pause_ms > DAY_MS - 60_000, "the supers missed almost the whole day");
     for (node, first, last) in [
