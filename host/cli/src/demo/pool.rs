@@ -160,7 +160,10 @@ mod tests {
             watch.main_failure(&state).unwrap()
         };
         let (refused, tls, void) = (HostReason::Refused.with(80), HostReason::Tls.into(), HostReason::Busy.into());
-        assert_eq!(record(1, [tls, void, void, void, void]), "01010101 failed: the TLS handshake failed");
+        assert_eq!(
+            record(1, [tls, void, void, void, void]),
+            "01010101 failed: the TLS handshake failed; the check needs TLS on this port"
+        );
         let latest = record(2, [void, refused, void, void, void]);
         assert_eq!(latest, "02020202 failed: connection refused on port 80; `pool` lists other reasons");
         record(3, [void, void, tls, void, void]);
@@ -180,7 +183,10 @@ mod tests {
         assert!(record([refused, void, refused, refused, refused]).is_empty());
         assert_eq!(
             record([passed, refused, HostReason::Tls.into(), refused, refused]),
-            ["check       03030303 failed: the TLS handshake failed", "check       01010101 passed"]
+            [
+                "check       03030303 failed: the TLS handshake failed; the check needs TLS on this port",
+                "check       01010101 passed"
+            ]
         );
     }
 }

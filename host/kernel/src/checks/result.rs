@@ -178,7 +178,7 @@ host_reasons! {
     2005 Unreachable Failed "unreachable" "the address is unreachable";
     2006 Timeout Failed "timeout" "no complete reply within {micros}";
     2007 Closed Failed "closed" "the connection ended before the reply was complete";
-    2008 Tls Failed "tls" "the TLS handshake failed";
+    2008 Tls Failed "tls" "the TLS handshake failed; the check needs TLS on this port";
     2009 CertificateExpired Failed "certificate_expired" "the certificate has expired, or is not valid yet";
     2010 CertificateName Failed "certificate_name" "the certificate is for another name; set `service.name`";
     2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority, or its chain is incomplete";
@@ -192,13 +192,13 @@ host_reasons! {
     2019 CertificateInvalid Failed "certificate_invalid" "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
     2020 CertificateSignature Failed "certificate_signature" "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
     2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and not in the super's `checks.allow_networks`";
-    2102 NoRoute Unknown "no_route" "the super has no route to the address";
-    2103 Unresolved Unknown "unresolved" "the super cannot resolve the approved name";
-    2104 Busy Unknown "busy" "the super was overloaded or delayed";
+    2102 NoRoute Unknown "no_route" "the checking machine has no route to the address";
+    2103 Unresolved Unknown "unresolved" "the checking machine cannot resolve the name";
+    2104 Busy Unknown "busy" "the checking machine was overloaded or delayed";
     2105 Fault Unknown "fault" "the check component failed";
     2106 NotPrepared Unknown "not_prepared" "the super has not compiled the check component";
     2107 WrongClock Unknown "wrong_clock" "the super's clock differs from the cluster's time";
-    2108 NoAuthorities Unknown "no_authorities" "the super's system has no certificate authorities";
+    2108 NoAuthorities Unknown "no_authorities" "the checking machine has no certificate authorities";
     2109 Replaced Unknown "replaced" "the check component was replaced during the round";
     2120 Inconclusive Unknown "inconclusive" "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
     2121 TimeJumped Unknown "time_jumped" "the service passes by the time without an unconfirmed jump of the supers' clocks";

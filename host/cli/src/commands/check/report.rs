@@ -31,12 +31,7 @@ pub struct Report {
 impl Report {
     fn view(&self) -> CheckView {
         let result = CheckResult { verdict: self.verdict, duration_us: self.exchange.duration_us };
-        let mut view = CheckView::of(Seat(0), None, result, &self.description.reasons);
-        // These texts speak of the super, and here there is none.
-        if HostReason::from_code(self.verdict.reason).is_some_and(|reason| reason.outcome() == CheckOutcome::Unknown) {
-            view.text = view.text.map(|text| text.replace("the super", "this machine").replace("approved ", ""));
-        }
-        view
+        CheckView::of(Seat(0), None, result, &self.description.reasons)
     }
 
     /// The fields of the result have the names that they have in the API.
@@ -187,7 +182,7 @@ mod tests {
     fn the_trouble_of_this_machine_names_no_super() {
         for reason in [HostReason::Unresolved, HostReason::NoRoute, HostReason::NoAuthorities, HostReason::Busy] {
             let text = report("http://a.example", Err(reason.into()), CheckOutcome::Unknown).text();
-            assert!(text.starts_with("unknown: this machine") && !text.contains("approved"), "{text}");
+            assert!(text.starts_with("unknown: the checking machine") && !text.contains("approved"), "{text}");
         }
     }
 
