@@ -222,6 +222,7 @@ async fn check_supers(
             Some(Explanation { what, remedy }) => findings.push(Finding::problem("member", what, remedy)),
             None => findings.extend(service::ask_supers(config, key, known, &answering).await),
         }
+        findings.extend(service::check_name(config).await);
     }
     findings
 }

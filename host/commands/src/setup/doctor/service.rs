@@ -6,7 +6,7 @@ use follower::health::{HealthFailure, HealthRunner};
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::{CheckOutcome, HostReason};
-use net::connect::LocalEndpoint;
+use net::connect::{LocalEndpoint, resolve};
 use net::dial::host_port;
 use net::joining::client::{SetupClient, SetupError};
 use net::keys::NodeKey;
@@ -30,6 +30,14 @@ pub(super) async fn check_health(config: &Config) -> Option<Finding> {
             Finding::problem("health", failure.to_string(), hint)
         }
     })
+}
+
+/// Supers send the declared name without resolving it, so a mistyped one can pass every check.
+pub(super) async fn check_name(config: &Config) -> Option<Finding> {
+    let service = config.service.as_ref().filter(|service| !service.name.is_empty())?;
+    let error = resolve(&service.name, service.port).await.err()?;
+    let hint = "correct service.name, or its DNS record; a mirror list leaves this node out until the name leads to it";
+    Some(Finding::warning("service", format!("service.name {} does not resolve: {error}", service.name), hint))
 }
 
 /// Asks one super after the other to check the service, until one has a result that counts. A node without a service
@@ -134,7 +142,10 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         HostReason::Unreachable | HostReason::Timeout => {
             "open or forward that port; if the service has another address, ask the operator to approve it as the endpoint"
         }
-        HostReason::Closed | HostReason::Tls | HostReason::NotHttp => {
+        HostReason::Tls => {
+            "the cluster checks with TLS: serve it, and set service.port to that port, such as 443 for HTTPS"
+        }
+        HostReason::Closed | HostReason::NotHttp => {
             "check that service.port is the port for the protocol that the cluster checks, and see the service's log"
         }
         HostReason::CertificateExpired => "renew the certificate, and reload the service",
@@ -200,6 +211,17 @@ mod tests {
         let wrong_clock = judge("a:1", CheckServiceAnswer { endpoint: "udp://192.0.2.1:123".into(), ..time_server }).0;
         assert!(wrong_clock.hint.unwrap().ends_with("repair the service"));
         assert!(failed(HostReason::Refused.code(), "").hint.unwrap().starts_with("start the service"));
+    }
+
+    #[tokio::test]
+    async fn a_name_that_does_not_resolve_is_reported() {
+        let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
+        // The system rejects a name of this length without asking a server.
+        for (name, is_reported) in [(String::new(), false), ("localhost".into(), false), ("x".repeat(300), true)] {
+            config.service = Some(kernel::checks::service::Service { port: 80, path: String::new(), name });
+            let finding = check_name(&config).await;
+            assert_eq!(finding.is_some_and(|finding| finding.detail.contains("does not resolve")), is_reported);
+        }
     }
 
     #[tokio::test]
