@@ -224,7 +224,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A quarter or more of a super's checks do not count, because of its own trouble."
+          summary: "A quarter or more of a super's checks do not count, because of its own trouble or because the replies permit no judgement."
           description: "`pingward status` names the super, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
@@ -244,7 +244,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Services fail without a strike, because the cause may be a common one."
+          summary: "Services fail without a strike, because most services changed in the same way."
           description: "Check their origin, and the supers. If the owners are at fault, run `pingward rounds accept`."
       - alert: PingwardCheckFaults
         expr: |-
@@ -274,8 +274,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No service passes, so the last pool stays."
-          description: "`pingward pool` shows since when, and why."
+          summary: "The pool lists services without a current pass: they fail together, as when their origin stops, or were not checked lately."
+          description: "`pingward pool` shows since when and why, and marks the old entries."
   - name: pingward-validators-and-statements
     rules:
       - alert: PingwardValidatorsMissing

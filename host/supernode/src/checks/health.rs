@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 
 use api::view::{Alert, AlertCode, OldPoolView};
 use kernel::checks::CheckMode;
+use kernel::checks::failure::CommonCause;
 use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
+use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::round::blame::ExcuseKind;
 use kernel::{RoundId, Seat, State};
@@ -84,7 +86,7 @@ impl CheckWatch {
         let members = OUTCOMES.map(|outcome| merged.iter().filter(|other| **other == outcome).count());
         let mut problems = Vec::new();
         for (seat, columns) in &checks.seats {
-            problems.extend(many_void(state, *seat, columns));
+            problems.extend(many_void(state, checks, *seat, columns));
             problems.extend(disagreement(state, checked, *seat, columns));
         }
         problems.extend(common_cause(state, checked));
@@ -111,11 +113,11 @@ fn no_component(mode: CheckMode) -> Alert {
     )
 }
 
-fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
     // Faults have their own alert, and a replacement is no trouble.
     let has_cause = |verdict: &Verdict| {
-        let reason = HostReason::from_code(verdict.reason).filter(|_| verdict.outcome == CheckOutcome::Unknown);
-        reason.is_some_and(|reason| ![HostReason::Fault, HostReason::Replaced].contains(&reason))
+        let reason = HostReason::from_code(verdict.reason);
+        verdict.outcome == CheckOutcome::Unknown && !matches!(reason, Some(HostReason::Fault | HostReason::Replaced))
     };
     let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(has_cause).collect();
     let all = columns.results().count();
@@ -139,13 +141,19 @@ fn many_void(state: &State, seat: Seat, columns: &CheckColumns) -> Option<Alert>
         (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
         (HostReason::NoAuthorities, "install `ca-certificates` on that super or set SSL_CERT_FILE, and restart it"),
     ];
-    let cure = cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason);
+    let cure = match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
+        Some((_, cure)) => cure,
+        None if verdict.is_by_component() => {
+            "the replies permit no judgement: check that super's clock and the load of its uplink, and the clock of the \
+             services' origin"
+        }
+        None => "see the log of that super",
+    };
     let summary =
-        format!("{} of {all} checks by {name} do not count; commonest reason: {}", void.len(), verdict.text(&[]));
+        format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
     let hint = format!(
-        "{}. Meanwhile its members get no strike for a failed check. Those that pass nowhere for {PASS_ROUNDS} rounds leave \
-         the pool, unless nobody passes",
-        cure.map_or("see the log of that super", |(_, cure)| cure)
+        "{cure}. The results of other supers still count. A member without any result does not pass, gets no strike, and \
+         leaves the pool after {PASS_ROUNDS} rounds if others work"
     );
     Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
 }
@@ -188,19 +196,24 @@ fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound
     if state.meta.suspect {
         return None;
     }
-    let has_common_cause =
-        |node| state.members.get(node).is_some_and(|member| state.facts_of(member).has_excuse(ExcuseKind::CommonCause));
+    let has_common_cause = |node| state.members.get(node).is_some_and(|member| shows_common_cause(member, state));
     let excused = queue.iter().enumerate().filter(|(_, node)| has_common_cause(node));
     let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
     let (count, example) = (verdicts.len(), reason_clause(state, checks, commonest(&verdicts)?));
     Some(AlertCode::ChecksExcused.alert(
         format!(
-            "{count} of {} services fail without a strike, because the cause may be a common one{example}",
+            "{count} of {} services fail without a strike, because most services changed in the same way{example}",
             queue.len()
         ),
         "check the origin of the services, and the supers' clocks, network and certificate authorities. If the owners \
          are at fault, run `pingward rounds accept`",
     ))
+}
+
+/// A member that only catches up after a common cause is excused too, but then the operator has nothing to repair.
+fn shows_common_cause(member: &Member, state: &State) -> bool {
+    let cause = member.profile.service.as_deref().and_then(|service| service.failure?.cause);
+    matches!(cause, Some(CommonCause::Showing { .. })) && state.facts_of(member).has_excuse(ExcuseKind::CommonCause)
 }
 
 /// The end of a summary with the text of the commonest reason; empty if the verdict has none.
@@ -232,7 +245,8 @@ fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
 fn old_pool(old: &OldPoolView) -> Alert {
     AlertCode::PoolOld.alert(
         format!("the pool is old, from round {}: {}", old.since_round, old.text),
-        "clients may be sent to dead services until one passes again; `pingward explain NODE` shows a member's checks",
+        "clients may be sent to stale or dead services. `pingward pool` marks the old entries, and `pingward explain NODE` \
+         shows their checks",
     )
 }
 

@@ -1,3 +1,7 @@
+use kernel::checks::failure::Failure;
+use kernel::members::facts::LastSeen;
+use kernel::round::blame::Excuse;
+use kernel::round::facts::RoundFacts;
 use kernel::{Digest, Settings};
 
 use super::*;
@@ -98,4 +102,32 @@ fn failures_at_another_address_are_not_blamed_on_the_super() {
 fn faults_on_a_few_replies_are_an_alert() {
     let found = alerts(&[[HostReason::Fault.into(), PASSED, PASSED, PASSED]]);
     assert_eq!(found.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), ["check_faults"]);
+}
+
+#[test]
+fn replies_that_permit_no_judgement_are_void_checks() {
+    let unjudged = Verdict { outcome: CheckOutcome::Unknown, reason: 1, value: 3_600 };
+    let found = alerts(&[[unjudged, unjudged, PASSED, PASSED]]);
+    assert_eq!(found.len(), 1);
+    assert!(found[0].summary.starts_with("2 of 4 checks by super-1 do not count"), "{found:?}");
+    assert!(found[0].hint.starts_with("the replies permit no judgement"), "{found:?}");
+}
+
+#[test]
+fn only_a_common_cause_that_still_shows_is_an_alert() {
+    let showing = Some(CommonCause::Showing { since: RoundId(1), measured_ms: 0 });
+    for (kind, cause, is_alert) in [
+        (ExcuseKind::CommonCause, showing, true),
+        (ExcuseKind::CommonCause, Some(CommonCause::Ended { until: RoundId(9) }), false),
+        (ExcuseKind::Patience, None, false),
+    ] {
+        let mut state = state("enforce");
+        let member = state.members.values_mut().next().unwrap();
+        let facts = RoundFacts { excuse: Some(Excuse { kind, until: None }), ..RoundFacts::default() };
+        member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
+        let failure = Failure { since: RoundId(1), cause, is_own: false, is_accepted: false };
+        member.profile.service.get_or_insert_default().failure = Some(failure);
+        let checked = round(&state, 2, &[[HostReason::Refused.with(80), PASSED, PASSED, PASSED]]);
+        assert_eq!(common_cause(&state, &checked).is_some(), is_alert, "{kind} with {cause:?}");
+    }
 }
