@@ -99,9 +99,8 @@ pub mod tests {
         let checks = enforced(&[(Failed, "answered 404"), (Failed, "a\nb"), (Failed, "answered 404")]);
         let expected = "the service fails its checks: answered 404 (super-1, super-3); a b (super-2)";
         assert_eq!(failure(&checks).unwrap(), expected);
-        for other in [Passed, Unknown] {
-            assert_eq!(failure(&enforced(&[(Failed, "answered 404"), (other, "")])), None);
-        }
+        assert_eq!(failure(&enforced(&[(Failed, "answered 404"), (Passed, "")])), None);
+        assert!(failure(&enforced(&[(Failed, "answered 404"), (Unknown, "")])).is_some());
     }
 
     #[test]

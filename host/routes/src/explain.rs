@@ -1,11 +1,12 @@
 //! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, [`sentences`],
-//! [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do.
+//! [`facts`], [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do.
 //!
 //! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round
 //! takes no longer than a new one. The state is never locked while the disk is read.
 
 mod advice;
 mod checks;
+mod facts;
 pub(crate) mod route;
 mod sentences;
 mod situation;
@@ -14,9 +15,8 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-use advice::Observation;
 use api::view::explanation::{
-    Explanation, OthersHit, PolicyPart, SeenView, SightingView, Situation, ThresholdView, VerdictView,
+    Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
     Cause, CauseKind, FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
@@ -29,6 +29,8 @@ use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
+use kernel::round::blame::ExcuseKind;
+use kernel::round::facts::{Observation, RoundFacts};
 use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
@@ -101,10 +103,14 @@ struct Background {
     /// Why that round was suspect, as bits of [`kernel::round::cause`].
     causes: u8,
     recent: Vec<RecentRound>,
-    /// The last settled round's observation; `None` if the member had none that counted.
-    latest: Option<Observation>,
-    /// The observation that led to the member's standing, if that is warned or worse.
-    at_cause: Option<Observation>,
+    /// The member's facts in the explained round; `None` if it was out, or the round is deleted.
+    in_round: Option<RoundFacts>,
+    /// The member's facts in the last settled round.
+    latest: RoundFacts,
+    /// What failed in that round, or led to the member's ban. A check that is only observed is no such fault.
+    fault: Option<CauseKind>,
+    /// The member's part of the round that led to its standing, if that is warned or worse.
+    cause_grounds: Option<Grounds>,
     /// The member's warnings without the early one.
     cluster_warning: Option<String>,
     /// Whether the thresholds are later than the ban policy wants.
@@ -129,8 +135,13 @@ pub fn explain(
     (warnings, refused): (&EarlyWarnings, &RefusedMembers),
     Reader { caller, shows_addresses, shows_others }: Reader,
 ) -> Result<Explanation, ExplainError> {
-    let (member, settled) = cluster.read_state(|state| (state.members.get(&node).cloned(), state.meta.settled));
-    let member = member.ok_or(ExplainError::NoMember)?;
+    let found = cluster.read_state(|state| {
+        let member = state.members.get(&node)?;
+        Some((member.clone(), state.facts_of(member), state.meta.settled))
+    });
+    let (member, latest, settled) = found.ok_or(ExplainError::NoMember)?;
+    let no_outlook = Outlook::default();
+    let outlook = if delays_misses(latest) { &no_outlook } else { outlook };
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
     let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
@@ -146,11 +157,12 @@ pub fn explain(
     let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
     let check_policy = part(Slot::Check, Some(0))?;
     let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
-    let (latest, latest_checks) = if stored.round == settled {
-        (stored.grounds.as_ref().and_then(Observation::of), checks.clone())
+    let latest_grounds = if stored.round == settled {
+        stored.grounds.clone()
     } else {
-        read_latest(cluster, store, &member, settled, shows_addresses)?
+        read_latest(cluster, store, &member, latest, settled)?
     };
+    let latest_checks = member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?;
     // A member that has left the queue is not checked any more.
     let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
     let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
@@ -162,9 +174,10 @@ pub fn explain(
         pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
         causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),
         recent: stored.recent.clone(),
-        // In a suspect round, the supers may be the ones at fault.
-        latest: latest.filter(|seen| *seen == Observation::Up || !state.meta.suspect),
-        at_cause: stored.cause_grounds.as_ref().and_then(Observation::of),
+        in_round: stored.facts,
+        latest,
+        fault: fault_of(&member, latest, latest_grounds.as_ref(), stored.cause_grounds.as_ref()),
+        cause_grounds: stored.cause_grounds.clone(),
         cluster_warning: state.cluster_warning(&node).map(|warning| warning.text),
         is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
@@ -176,8 +189,8 @@ pub fn explain(
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
-        let in_pool =
-            (state.check_mode() != CheckMode::Off).then(|| state.pool().iter().any(|entry| *entry.node == node));
+        let pool_entry = state.pool().into_iter().find(|entry| *entry.node == node);
+        let in_pool = (state.check_mode() != CheckMode::Off).then_some(pool_entry.is_some());
         let endpoint = member.profile.endpoint().filter(|_| in_pool.is_some_and(|in_pool| in_pool || shows_addresses));
         let pool_return = state.pool_return_round(&member).filter(|_| in_pool == Some(false));
         Explanation {
@@ -186,6 +199,9 @@ pub fn explain(
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
             seen: stored.grounds.as_ref().map(|grounds| seen(grounds, checks, state)),
+            observation: stored.facts.map(|facts| facts.observation.name().into()),
+            condition: stored.facts.map(|facts| facts.condition.name().into()),
+            excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| RoundExcuse::of(excuse, state)),
             recent: stored.recent.iter().map(|seen| seen.name().into()).collect(),
             last_up_round: nonzero_round(stored.last_up),
             check_policy,
@@ -211,9 +227,10 @@ pub fn explain(
                 refused: refused.limit(&node, state),
                 checks: latest_checks,
                 in_pool,
+                old_in_pool: pool_entry.is_some_and(|entry| entry.is_old),
                 endpoint: endpoint.map(|endpoint| endpoint.to_string()),
                 pool_return_round: pool_return.map(|round| round.0),
-                ..situation_of((&node, &member), settled, outlook, caller, state)
+                ..situation_of((&node, &member), latest, settled, outlook, caller, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), with_bans, state),
             ban_rounds: stored.ban_rounds,
@@ -224,31 +241,57 @@ pub fn explain(
             text: Vec::new(),
         }
     });
+    if !explanation.now.retired && explanation.now.expelled.is_none() {
+        let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
+        let fault = background.fault.or(failed_check);
+        explanation.cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest));
+    }
     explanation.advice = advice::all(&explanation, &background);
-    let fault = explanation.advice.first().and_then(|advice| CauseKind::parse(&advice.cause));
-    explanation.cause = fault.map(|fault| Cause::new(fault, failure.as_deref()));
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
 }
 
-/// A member's observation and checks in the last settled round.
+/// Whether an excuse keeps the next rounds from being misses. An outlook knows only the guard and maintenance, and a
+/// failed check still has its patience after a suspect round.
+fn delays_misses(latest: RoundFacts) -> bool {
+    let Some(excuse) = latest.excuse else { return false };
+    latest.observation == Observation::FailedCheck
+        || !matches!(excuse.kind, ExcuseKind::SuspectRound | ExcuseKind::Maintenance)
+}
+
+/// What failed in the last settled round. No super looks at a banned member, so its fault is that of its ban.
+fn fault_of(
+    member: &Member,
+    latest: RoundFacts,
+    latest_grounds: Option<&Grounds>,
+    cause_grounds: Option<&Grounds>,
+) -> Option<CauseKind> {
+    let is_queued = member.hot.queue_state.is_queued();
+    if member.hot.standing == Standing::Banned && !is_queued {
+        return CauseKind::of_miss(cause_grounds?);
+    }
+    let fault = CauseKind::of_observation(latest.observation)?;
+    match latest_grounds {
+        Some(grounds) if is_queued && fault != CauseKind::FailedCheck => Some(CauseKind::of_silence(grounds)),
+        Some(_) | None => Some(fault),
+    }
+}
+
+/// A member's part of the last settled round; `None` if it would add nothing to the facts.
 fn read_latest(
     cluster: &impl ReadState,
     store: &Store,
     member: &Member,
+    latest: RoundFacts,
     settled: RoundId,
-    shows_addresses: bool,
-) -> Result<(Option<Observation>, Option<MemberChecks>), StoreError> {
-    // The settlement of a large cluster takes long to read, and would add nothing here.
-    if member.hot.presence != Presence::Down && cluster.read_state(State::check_mode) == CheckMode::Off {
-        return Ok((member.has_answered().then_some(Observation::Up), None));
+) -> Result<Option<Grounds>, StoreError> {
+    // The settlement of a large cluster takes long to read.
+    let has_fault = CauseKind::of_observation(latest.observation).is_some();
+    if !has_fault && cluster.read_state(State::check_mode) == CheckMode::Off {
+        return Ok(None);
     }
-    let grounds = read_member_grounds(cluster, store, member, settled)?;
-    Ok((
-        grounds.as_ref().and_then(Observation::of),
-        member_checks(cluster, store, settled, grounds.as_ref(), shows_addresses)?,
-    ))
+    read_member_grounds(cluster, store, member, settled)
 }
 
 fn policy_part(
@@ -328,6 +371,7 @@ fn is_still_held(member: &Member, state: &State) -> bool {
 
 fn situation_of(
     (node, member): (&NodeId, &Member),
+    latest: RoundFacts,
     settled: RoundId,
     outlook: &Outlook,
     caller: Caller,
@@ -345,6 +389,10 @@ fn situation_of(
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
     Situation {
         round: settled.0,
+        observation: latest.observation.name().into(),
+        condition: latest.condition.name().into(),
+        excuse: latest.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
+        last_served_ms: state.last_served_ms(member),
         standing: hot.standing.name().into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),
@@ -357,6 +405,7 @@ fn situation_of(
         paid_out: member.paid_out().0,
         former_keys: FormerKey::all_of(member),
         in_pool: None,
+        old_in_pool: false,
         endpoint: None,
         pool_return_round: None,
         checks: None,

@@ -52,7 +52,7 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
         let checked = checker.latest();
         group.read(|state| {
             let checks = checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
-            Cause::of_member(state.members.get(node)?, checks.as_ref())
+            Cause::of_member(node, state.members.get(node)?, checks.as_ref(), state)
         })
     });
     let reporter = Reporter { cause_of, ..Reporter::new(context.name.clone(), open, sink) };

@@ -50,7 +50,7 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_reco
     follower.kill();
     wait_for_standing(&site.api, "home", "warned");
     let (delivery, warned) = wait_for_notification(&site.folder, "warned");
-    let sentences = ") did not answer in time. It is warned after 2 misses in a row. Check the node's process";
+    let sentences = ") was not connected. It is warned after 2 misses in a row. Start the node";
     assert_contains(warned["text"].as_str().unwrap(), &[sentences]);
     assert_eq!(warned["link"], page.as_str());
     assert_contains(delivery["text"].as_str().unwrap(), &[&page]);

@@ -1,19 +1,21 @@
-//! What failed when a member was down, and its cure. Pages, commands and notifications take these words from here.
+//! What failed when a member did not serve, and its cure. Pages, commands and notifications take these words from here.
 
 use std::borrow::Cow;
 
-use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::members::Member;
+use kernel::round::blame::ExcuseKind;
+use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::round::{Presence, fact};
 use kernel::settlement::grounds::{Grounds, PingResult};
+use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::MemberChecks;
 
 kernel::named_enum! {
-    /// Why a member was down in a round, as far as the supers can tell.
+    /// Why a member did not serve in a round, as far as the supers can tell.
     pub enum CauseKind {
         NoConnection = "no_connection",
         NoAnswer = "no_answer",
@@ -26,18 +28,37 @@ kernel::named_enum! {
 }
 
 impl CauseKind {
-    /// `None` unless the member was down.
-    pub fn of(grounds: &Grounds) -> Option<Self> {
+    /// What a policy counted against a member; `None` unless it got the presence `down`.
+    pub fn of_miss(grounds: &Grounds) -> Option<Self> {
+        match grounds.presence {
+            Presence::Up | Presence::Unknown => None,
+            Presence::Down if grounds.facts & fact::FAILED_CHECK != 0 => Some(Self::FailedCheck),
+            Presence::Down => Some(Self::of_silence(grounds)),
+        }
+    }
+
+    /// Why no answer of a member counted in a round.
+    pub fn of_silence(grounds: &Grounds) -> Self {
         let has = |facts: u16| grounds.facts & facts != 0;
-        let was_pinged = has(fact::MISSED) || grounds.sightings.iter().any(|one| one.result == PingResult::Missed);
-        Some(match grounds.presence {
-            Presence::Up | Presence::Unknown => return None,
-            Presence::Down if has(fact::FAILED_CHECK) => Self::FailedCheck,
-            Presence::Down if has(fact::MALFORMED | fact::FLOOD) => Self::InvalidMessages,
-            Presence::Down if has(fact::LATE | fact::STALE_NONCE) => Self::LateAnswer,
-            Presence::Down if was_pinged => Self::NoAnswer,
-            Presence::Down => Self::NoConnection,
-        })
+        if has(fact::MALFORMED | fact::FLOOD) {
+            Self::InvalidMessages
+        } else if has(fact::LATE | fact::STALE_NONCE) {
+            Self::LateAnswer
+        } else if has(fact::MISSED) || grounds.sightings.iter().any(|one| one.result == PingResult::Missed) {
+            Self::NoAnswer
+        } else {
+            Self::NoConnection
+        }
+    }
+
+    /// `None` if the member served, or nobody could look.
+    pub const fn of_observation(observation: Observation) -> Option<Self> {
+        match observation {
+            Observation::Served | Observation::Unobserved => None,
+            Observation::FailedCheck => Some(Self::FailedCheck),
+            Observation::NoAnswer => Some(Self::Silent),
+            Observation::NotSeen => Some(Self::NoConnection),
+        }
     }
 
     /// What failed, and the cure. A node whose health command fails neither connects nor answers, and no super can tell
@@ -92,19 +113,49 @@ impl Cause {
     pub fn of_ban(grounds: &Grounds) -> Option<Self> {
         let mut checks = grounds.checks.iter().flat_map(|checks| checks.results.iter().zip(&checks.texts));
         let failed = checks.find(|((_, result), _)| result.verdict.outcome == CheckOutcome::Failed);
-        Some(Self::new(CauseKind::of(grounds)?, failed.map(|(_, text)| text.as_str())))
+        Some(Self::new(CauseKind::of_miss(grounds)?, failed.map(|(_, text)| text.as_str())))
     }
 
-    /// Why a member is down, or was down when a policy banned it. This reads no history. `checks` are its latest ones.
-    pub fn of_member(member: &Member, checks: Option<&MemberChecks>) -> Option<Self> {
+    /// Why a member did not serve in the last round, with or without a strike, or why a policy banned it. This reads no
+    /// history. `checks` are its latest ones.
+    pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
-        let is_down = if hot.standing == Standing::Banned {
-            member.profile.decided_by.is_some() && hot.last_up < hot.excluded_at
+        let check = checks.and_then(MemberChecks::failure);
+        if member.retirement().is_some() || state.check_key(node).is_err() {
+            return None;
+        }
+        if hot.standing == Standing::Banned {
+            let was_down = member.profile.decided_by.is_some() && hot.last_up < hot.excluded_at;
+            let kind = if member.lacks_service() { CauseKind::FailedCheck } else { CauseKind::Silent };
+            return was_down.then(|| Self::new(kind, check));
+        }
+        let facts = state.facts_of(member);
+        let mut kind = CauseKind::of_observation(facts.observation)?;
+        // Below feature level 7, the state does not tell one kind of silence from another.
+        if kind == CauseKind::NoConnection && hot.queue_state.is_queued() && hot.last_seen.is_none() {
+            kind = CauseKind::Silent;
+        }
+        Some(Self::new(kind, check).fitted_to(facts))
+    }
+
+    /// Replaces the cure if the facts of the round suggest that the owner has nothing to repair.
+    pub fn fitted_to(mut self, facts: RoundFacts) -> Self {
+        let cure = if facts.condition == Condition::Maintenance {
+            "The node must be up when the window ends. If you end the window early, you keep the unused time."
+        } else if facts.has_excuse(ExcuseKind::CommonCause) {
+            "The cause is probably the services' origin or a super. Keep the service running, and check that it catches up \
+             when the others do."
+        } else if facts.has_excuse(ExcuseKind::OtherSuper) {
+            "Check that every super can reach the service, over IPv4 and IPv6."
+        } else if facts.condition != Condition::Doubtful {
+            return self;
+        } else if self.is_failed_check() {
+            "The supers may be the cause. Test the service, and tell the operator if it works."
         } else {
-            hot.queue_state.is_queued() && hot.presence == Presence::Down
+            "The supers may be the cause. Check that the node runs, and tell the operator if it cannot reach them."
         };
-        let kind = if member.lacks_service() { CauseKind::FailedCheck } else { CauseKind::Silent };
-        is_down.then(|| Self::new(kind, checks.and_then(MemberChecks::failure)))
+        self.cure = cure.into();
+        self
     }
 
     /// Whether the node answered, and its service failed.

@@ -87,10 +87,9 @@ pub struct MemberChecks {
     pub round: u64,
     /// `enforce` if a failed check made the member down; `observe` if only policies could read the result.
     pub mode: Cow<'static, str>,
-    /// `passed` if it passed the check of any super, `failed` if it failed all, and otherwise `unknown`.
+    /// `passed` if it passed the check of any super, or else `failed` if it failed any, and otherwise `unknown`.
     pub outcome: Cow<'static, str>,
-    /// Whether an enforced failure did not count, because the checks next to it did not show that only this service was
-    /// broken, or no super tried the address family in which it was listed. Null on a follower.
+    /// Whether an enforced failure had an excuse, which the member's explanation names. Null on a follower.
     pub excused: Option<bool>,
     /// The check of each super that the member was connected to.
     pub supers: Vec<CheckView>,
@@ -145,9 +144,14 @@ impl MemberChecks {
         self.supers.iter().find(|check| check.outcome == self.outcome)
     }
 
-    /// The reason of a failed check; `None` unless the member failed all checks.
+    /// The reason of a failed check; `None` unless the merged outcome is a failure.
     pub fn failure(&self) -> Option<&str> {
         self.deciding().filter(|check| check.outcome == CheckOutcome::Failed.name())?.text.as_deref()
+    }
+
+    /// Why no check counts; `None` if one does, or if no super checked the member.
+    pub fn unknown_reason(&self) -> Option<&str> {
+        self.deciding().filter(|check| check.outcome == CheckOutcome::Unknown.name())?.text.as_deref()
     }
 }
 
@@ -230,7 +234,7 @@ pub enum PoolState {
     Current,
     /// `checks.mode` is `off`, so the list is empty.
     Off,
-    /// The list is the last one that this super knows. The field `old` says since when, and why.
+    /// The list has entries without a current pass, or this super cannot renew it. The field `old` says since when, and why.
     Stale,
 }
 
@@ -253,11 +257,11 @@ pub enum OldReason {
     NoLeader,
     /// This super has settled no round for too long. Another super may have a current list.
     NoRounds,
-    /// No service passed in the last round, and most of those in the pool failed.
+    /// Services are listed although they fail, because they do so together. Others may still pass.
     AllFailed,
-    /// No service passed in the last round, and the supers could not check most of those in the pool.
+    /// Services are listed that have had no result for a while, or since an outage of the supers.
     Unchecked,
-    /// The list comes from a backup, and no service has passed since the restore.
+    /// The list comes from a backup, and has not been current since the restore.
     Restored,
 }
 
@@ -272,9 +276,9 @@ impl OldReason {
         match self {
             Self::NoLeader => "the super has no leader",
             Self::NoRounds => "the super settles no rounds",
-            Self::AllFailed => "the services fail together, and none passes",
-            Self::Unchecked => "the supers can check no service",
-            Self::Restored => "the cluster was restored from a backup, and no service has passed yet",
+            Self::AllFailed => "listed services fail together, as mirrors do when their origin stops",
+            Self::Unchecked => "the supers have no current result for listed services",
+            Self::Restored => "the cluster was restored from a backup, and listed services have not passed since",
         }
     }
 }
@@ -348,11 +352,15 @@ pub struct PoolEntryView {
     pub path: Option<String>,
     /// The name that checks send in the header `Host` and in TLS; null if they send only the address.
     pub server_name: Option<String>,
+    /// Whether it is listed without a current pass, because no service does better or it could not be checked.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub old: bool,
 }
 
 impl PoolEntryView {
     /// Describes a member's endpoint. `name` may be empty.
-    pub fn new(node: &NodeId, name: &str, class: u32, endpoint: &Endpoint) -> Self {
+    pub fn new(node: &NodeId, name: &str, class: u32, endpoint: &Endpoint, is_old: bool) -> Self {
         Self {
             node: node.to_string(),
             name: non_empty(name),
@@ -365,6 +373,7 @@ impl PoolEntryView {
             port: endpoint.service.port,
             path: non_empty(&endpoint.service.path),
             server_name: endpoint.server_name().map(Into::into),
+            old: is_old,
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use kernel::State;
+use kernel::round::blame::Excuse;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -24,8 +26,17 @@ pub struct Explanation {
     pub summary: Option<RoundSummary>,
     /// What the supers saw; null if the member was not in the queue, or if this is no longer stored.
     pub seen: Option<SeenView>,
-    /// The member's presence in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `unknown`,
-    /// `failed` (down by its check), `suspect` (down in a round that did not count) or `out` (not in the queue).
+    /// What the supers saw in this round, as in `now`; null if the member was out, or if history has deleted the round.
+    #[serde(default)]
+    pub observation: Option<Cow<'static, str>>,
+    /// This round in one word, as in `now`; null if `observation` is.
+    #[serde(default)]
+    pub condition: Option<Cow<'static, str>>,
+    /// Why this round gave no strike; null if the member served or was to blame, or if `observation` is null.
+    #[serde(default)]
+    pub excuse: Option<RoundExcuse>,
+    /// The member in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `failed` (down by its
+    /// check), `suspect` (the supers may be the cause), `maintenance`, `unknown` or `out` (not in the queue).
     pub recent: Vec<Cow<'static, str>>,
     /// The last round up to this one in which the member was up; null if none is known.
     pub last_up_round: Option<u64>,
@@ -61,7 +72,7 @@ pub struct Explanation {
     pub ban_rounds: Vec<u64>,
     /// Its current or latest incident, whichever round is explained; null if history has none.
     pub last_incident: Option<IncidentView>,
-    /// What failed last, whichever round is explained; null unless the first advice is its cure.
+    /// What failed in the last settled round, or led to the member's ban, whichever round is explained; null if nothing did.
     pub cause: Option<Cause>,
     /// What the owner can do now, the most urgent first.
     #[serde(default)]
@@ -75,10 +86,39 @@ pub struct Explanation {
     pub text: Vec<Paragraph>,
 }
 
+/// Why a member that did not serve in a round got no strike.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RoundExcuse {
+    /// `rejected`, `no_result`, `leaving`, `reconnecting`, `cut_off`, `outage`, `other_super`, `common_cause`, `patience`,
+    /// `suspect_round` or `maintenance`. Later releases may have other kinds.
+    pub kind: Cow<'static, str>,
+    /// When it applies, as a clause that follows "because". The wording may change.
+    pub reason: Cow<'static, str>,
+    /// When it ends, as a phrase that follows "ends". The wording may change.
+    pub end: Cow<'static, str>,
+    /// The last round that it covers unless its cause returns; null if it ends with its cause.
+    pub until_round: Option<u64>,
+    /// Estimated end of that round, ms since 1970; null if it is settled.
+    pub until_ms: Option<u64>,
+}
+
+impl RoundExcuse {
+    /// Describes an excuse. `state` gives the time of its end.
+    pub fn of(Excuse { kind, until }: Excuse, state: &State) -> Self {
+        Self {
+            kind: kind.name().into(),
+            reason: kind.reason().into(),
+            end: kind.end().into(),
+            until_round: until.map(|round| round.0),
+            until_ms: until.filter(|round| *round > state.meta.settled).map(|round| state.round_end_ms(round)),
+        }
+    }
+}
+
 /// The observations of a member in a round.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SeenView {
-    /// `up` or `down`; null if it had no fair chance to answer.
+    /// What policies got: `up` or `down`; null if nobody could look, or the member had an excuse.
     pub presence: Option<Cow<'static, str>>,
     /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`, `failed_check`,
     /// `common_cause`, `rejected`.
@@ -152,6 +192,20 @@ pub struct OthersHit {
 pub struct Situation {
     /// The last settled round.
     pub round: u64,
+    /// What the supers saw in it: `served`, `failed_check`, `no_answer`, `not_seen`, or `unobserved` if nobody could look.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub observation: Cow<'static, str>,
+    /// That round in one word: `up`, `down`, `doubtful` (the supers may be the cause), `maintenance`, `unobserved` or `out`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub condition: Cow<'static, str>,
+    /// Why that round gave no strike; null if the member served, was to blame, or is out of the queue.
+    #[serde(default)]
+    pub excuse: Option<RoundExcuse>,
+    /// When the last round in which it served was settled, ms since 1970; null if it never served.
+    #[serde(default)]
+    pub last_served_ms: Option<u64>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
     pub standing: Cow<'static, str>,
     /// Number of strikes.
@@ -182,10 +236,14 @@ pub struct Situation {
     pub former_keys: Vec<FormerKey>,
     /// Whether its endpoint is in the pool; null if checks are off.
     pub in_pool: Option<bool>,
+    /// Whether it is in the pool without a current pass.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub old_in_pool: bool,
     /// Its endpoint as `host:port` with the prefix of paths; null if it has none, if checks are off, or if it is not in the
     /// pool and addresses are hidden.
     pub endpoint: Option<String>,
-    /// The round until which it must keep passing to return to the pool after repeated wrong replies; otherwise null.
+    /// The round until which it must keep passing to return to the pool after repeated failures; otherwise null.
     pub pool_return_round: Option<u64>,
     /// Its checks in the last settled round; null if there were none.
     pub checks: Option<MemberChecks>,
@@ -218,7 +276,7 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub refused: Option<String>,
-    /// The worse standings that it reaches if it misses all rounds from now on.
+    /// The worse standings that it reaches if it misses all rounds from now on; empty while an excuse delays the misses.
     pub thresholds: Vec<ThresholdView>,
     /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.
     pub rounds_ahead: u32,
@@ -258,8 +316,9 @@ pub struct Paragraph {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Advice {
     /// The cause, which stays the same in later releases: `no_connection`, `no_answer`, `late_answer`, `failed_check`,
-    /// `invalid_messages`, `outdated`, `left`, `refused`, `policy`, `operator`, `recovering`, `banned`, `probation`,
-    /// `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`, `earlier_ban` or `payout_address`.
+    /// `invalid_messages`, `silent`, `unjudged`, `unchecked`, `outdated`, `left`, `refused`, `policy`, `operator`,
+    /// `recovering`, `banned`, `probation`, `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`,
+    /// `earlier_ban` or `payout_address`.
     pub cause: Cow<'static, str>,
     /// Whole sentences, without the command. Their wording may change.
     pub text: String,

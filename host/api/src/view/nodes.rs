@@ -418,8 +418,6 @@ impl NodeDetail {
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
         let reason = non_empty(&profile.reason);
         let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
-        let is_missing = state.is_missing(member) && !maintenance.as_ref().is_some_and(|window| window.is_active());
-        let is_at_fault = is_missing || hot.standing.is_worse_than(Standing::Good);
         let ban = member.ban(state.meta.settled).map(|ban| BanNow {
             until_round: ban.until.0,
             until_ms: estimated_ms(ban.until, state),
@@ -433,7 +431,7 @@ impl NodeDetail {
             strikes: Some(hot.strikes),
             ban,
             reason,
-            cause: Cause::of_member(member, observation.checks.as_ref()).filter(|_| is_at_fault),
+            cause: Cause::of_member(node, member, observation.checks.as_ref(), state),
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

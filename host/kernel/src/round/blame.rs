@@ -164,7 +164,7 @@ impl ExcuseKind {
             Self::Outage => "the node was not seen since an outage of the supers, which may have lost its goodbye",
             Self::OtherSuper => "the service failed only at other supers than those at which it passed last",
             Self::CommonCause => {
-                "most other services changed in the same way, as when their origin stops or a super has a fault"
+                "most other services changed in the same way, as they do when their origin stops or a super has a fault"
             }
             Self::Patience => "a service's first two failed checks can be the start or the end of an outage",
             Self::SuspectRound => "the round was suspect, so the supers may be the cause",
@@ -184,9 +184,9 @@ impl ExcuseKind {
             Self::CommonCause => {
                 "once the cause is over and the service had time to catch up, with `pingward rounds accept`, or after a week"
             }
-            Self::Patience => "with the third failed check, until the service passes steadily again",
+            Self::Patience => "with the third failed check, and is renewed once the service passes steadily",
             Self::SuspectRound => "with the next trusted round, or with `pingward rounds accept`",
-            Self::Maintenance => "with the window",
+            Self::Maintenance => "with the maintenance window",
         }
     }
 

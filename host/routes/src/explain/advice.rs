@@ -3,31 +3,18 @@
 //! Invariants: every standing but `good` has advice, and no advice names a request that the cluster would refuse.
 
 use api::text::format_utc;
-use api::view::CauseKind;
 use api::view::explanation::{Advice, Explanation};
+use api::view::{Cause, CauseKind};
 use kernel::Standing;
+use kernel::checks::result::CheckOutcome;
 use kernel::round::Presence;
-use kernel::settlement::grounds::Grounds;
+use kernel::round::facts::{Condition, Observation};
 
 use super::sentences::{enumerate, label};
 use super::{Background, checks};
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
-
-/// What the supers saw of a member in a round that counted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Observation {
-    Up,
-    Down(CauseKind),
-}
-
-impl Observation {
-    /// `None` if the member had no fair chance.
-    pub fn of(grounds: &Grounds) -> Option<Self> {
-        CauseKind::of(grounds).map(Self::Down).or((grounds.presence == Presence::Up).then_some(Self::Up))
-    }
-}
 
 fn step(cause: &'static str, text: impl Into<String>, command: Option<&str>) -> Advice {
     let command = command.map(|command| format!("pingward {command} --config node.toml"));
@@ -51,10 +38,15 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.push(step("expelled", text, background.has_points.then_some(claim.as_str())));
     } else {
         all.extend(cause(explanation, background));
-        let repair_service = repair(CauseKind::FailedCheck);
-        if checks::has_failed(explanation) && all.iter().all(|advice| advice.cause != repair_service.cause) {
+        let is_in_maintenance = background.latest.condition == Condition::Maintenance;
+        let repair_service = repair(CauseKind::FailedCheck, background);
+        if checks::has_failed(explanation)
+            && !is_in_maintenance
+            && all.iter().all(|advice| advice.cause != repair_service.cause)
+        {
             all.push(repair_service);
         }
+        all.extend(without_result(explanation));
         all.extend(way_back(explanation, background));
     }
     all.extend(objections(explanation, background.standing));
@@ -71,8 +63,11 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let (now, standing) = (&explanation.now, background.standing);
     let is_bad = !matches!(standing, Standing::Good | Standing::Probation);
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing);
-    let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
-    Some(match (background.latest, background.at_cause) {
+    let has_served = background.latest.observation == Observation::Served;
+    let at_cause = background.cause_grounds.as_ref();
+    let was_up_at_cause = at_cause.is_some_and(|grounds| grounds.presence == Presence::Up);
+    let earlier_fault = at_cause.and_then(CauseKind::of_miss).filter(|_| !has_served);
+    Some(match background.fault.or(earlier_fault) {
         _ if background.is_outdated => {
             step("outdated", "The cluster does not accept the node's protocol version. Update it.", Some("doctor"))
         }
@@ -82,29 +77,47 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         _ if now.refused.is_some() => {
             step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
         }
+        Some(fault) if background.latest.condition == Condition::Maintenance => {
+            let cure = repair(fault, background).text;
+            linked(step("maintenance", cure, Some("maintenance end")), "maintenance")
+        }
         _ if now.out && standing != Standing::Banned => {
             step("left", "The node earns nothing until it connects again. Run it, unless it runs already.", Some("run"))
         }
-        (Some(Observation::Down(_)), _) if is_in_maintenance => {
-            let text =
-                "The node must be up when the window ends. If you end the window early, you keep the unused time.";
-            linked(step("maintenance", text, Some("maintenance end")), "maintenance")
-        }
-        (Some(Observation::Down(fault)), _) | (None, Some(Observation::Down(fault))) => repair(fault),
-        (_, Some(Observation::Up)) if incident.is_some_and(|incident| !incident.by_operator) => {
+        Some(fault) => repair(fault, background),
+        None if was_up_at_cause && incident.is_some_and(|incident| !incident.by_operator) => {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
             linked(step("policy", text, None), "policies")
         }
-        _ if !is_bad || standing == Standing::Banned => return None,
-        (Some(Observation::Up), _) => {
+        None if !is_bad || standing == Standing::Banned => return None,
+        None if has_served => {
             step("recovering", "The node is up again. Keep it running until its standing is good.", None)
         }
-        (None, _) => step("recovering", "Keep the node running, and check that it reaches the supers.", Some("doctor")),
+        None => step("recovering", "Keep the node running, and check that it reaches the supers.", Some("doctor")),
     })
 }
 
-fn repair(fault: CauseKind) -> Advice {
-    step(fault.name(), fault.cure(), Some("doctor"))
+fn repair(fault: CauseKind, background: &Background) -> Advice {
+    step(fault.name(), Cause::new(fault, None).fitted_to(background.latest).cure, Some("doctor"))
+}
+
+/// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.
+fn without_result(explanation: &Explanation) -> Option<Advice> {
+    let check = explanation.now.checks.as_ref()?.deciding()?;
+    if check.outcome != CheckOutcome::Unknown.name() {
+        return None;
+    }
+    // Only the reasons of the super have a name.
+    if check.reason.is_some() {
+        return Some(step(
+            "unchecked",
+            "No super could check the service. Tell the operator if that lasts.",
+            Some("doctor"),
+        ));
+    }
+    let text = "The service does not pass while its reply permits no judgement. Correct what the check names, such as a \
+                wrong time or clock. If the reply is right, tell the operator.";
+    Some(step("unjudged", text, Some("doctor")))
 }
 
 /// How a member gets from a ban or a probation back to good standing.

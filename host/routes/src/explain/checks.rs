@@ -1,11 +1,10 @@
 //! The checks of a member's service in sentences.
 
-use api::view::explanation::{Explanation, SeenView};
+use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
 use kernel::Standing;
 use kernel::checks::CheckMode;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
-use kernel::round::fact;
 use kernel::settlement::grounds::PingResult;
 
 use super::Background;
@@ -28,11 +27,17 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
     let Some(policy) = &explanation.check_policy else {
         return vec!["The slot `check` was empty, so no service was checked.".into()];
     };
-    let mut text = results(checks, background.facts & fact::COMMON_CAUSE != 0);
+    let mut text = results(checks, is_spared_by_earlier_rules(explanation, background));
     if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
         text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
     }
     text.into_iter().map(Sentence::from).chain([policy_sentence("check", policy)]).collect()
+}
+
+/// Whether policies got no presence for a member that answered, and no excuse says why. From feature level 7 on, one does.
+fn is_spared_by_earlier_rules(explanation: &Explanation, background: &Background) -> bool {
+    let is_spared = |seen: &SeenView| seen.presence.is_none() && has_answered(seen, background);
+    explanation.excuse.is_none() && explanation.seen.as_ref().is_some_and(is_spared)
 }
 
 /// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
@@ -40,36 +45,54 @@ pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> 
     let now = &explanation.now;
     let Some(in_pool) = now.in_pool else { return Vec::new() };
     let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
-    let pool = match (in_pool, outcome) {
-        (true, Some(Failed)) => {
-            "Its service stays in the pool, because the last pool stays while the services fail together."
-        }
-        (true, _) => "Its service is in the pool.",
-        (false, Some(Passed)) if !standing.is_excluded() && now.pool_return_round.is_none() => {
-            "Its service is not in the pool. That needs a round in which it passes and answers a ping, after the last \
-             change of its endpoint, and no maintenance."
-        }
-        (false, _) => "Its service is not in the pool.",
-    };
     let mut text = Vec::new();
     // The reason of a policy can promise that the next answer helps.
     if is_enforced(now.checks.as_ref()) && outcome == Some(Failed) {
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
-    text.push(pool.to_string());
+    text.push(if in_pool { place_in_pool(now) } else { why_not_in_pool(now, standing) }.into());
     text.extend(now.pool_return_round.map(|round| {
-        format!("Its replies were wrong several times, so it returns only if it keeps passing until round {round}.")
+        format!("It has failed several times lately, so it returns only if it keeps passing until round {round}.")
     }));
     text.extend(now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}.")));
     let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
         Passed => checks.round != explanation.round,
         Failed => explanation.cause.is_none() || standing == Standing::Good && checks.round != explanation.round,
-        Unknown => true,
+        // The first line has the reason of enforced checks.
+        Unknown => !is_enforced(Some(checks)) || checks.supers.len() > 1,
     };
     if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
     text
+}
+
+fn place_in_pool(now: &Situation) -> &'static str {
+    if !now.old_in_pool {
+        "Its service is in the pool."
+    } else if now.checks.as_ref().is_some_and(|checks| outcome_of(&checks.outcome) == Failed) {
+        "Its service stays in the pool as an old entry, because most others share its failure."
+    } else {
+        "Its service stays in the pool as an old entry, because its last pass is not current."
+    }
+}
+
+fn why_not_in_pool(now: &Situation, standing: Standing) -> &'static str {
+    let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out);
+    let Some(checks) = checks else { return "Its service is not in the pool." };
+    let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
+    let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
+    match outcome_of(&checks.outcome) {
+        _ if is_in_maintenance => "Its service is not in the pool during its maintenance.",
+        Failed => "Its service is not in the pool, because it failed its last check.",
+        Unknown => "Its service is not in the pool, because it has no current pass.",
+        Passed if now.pool_return_round.is_some() => "Its service is not in the pool yet.",
+        Passed if has_failure => "Its service is not in the pool, because it failed at one of the supers.",
+        Passed => {
+            "Its service is not in the pool. That needs a round in which it passes and answers a ping, after the last \
+             change of its endpoint, and no maintenance in the next round."
+        }
+    }
 }
 
 /// Whether the service failed in the last round, or failed before the member left the queue.
@@ -79,23 +102,16 @@ pub(super) fn has_failed(explanation: &Explanation) -> bool {
     explanation.now.in_pool.is_some() && latest.is_some_and(|checks| outcome_of(&checks.outcome) == Failed)
 }
 
-fn results(checks: &MemberChecks, has_common_cause: bool) -> Vec<String> {
+fn results(checks: &MemberChecks, is_spared_by_earlier_rules: bool) -> Vec<String> {
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
     }
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
     let consequence = match outcome_of(&checks.outcome) {
-        Passed if has_failure => Some("One passed check is enough."),
-        Unknown if has_failure => Some("The failure gives no strike, because the other check might have passed."),
-        Failed if has_common_cause => Some(
-            "The failure gives no strike, because its cause may be a common one: an origin that has stopped or changed, \
-             or a super's clock, network or certificate authorities. It will count if it outlasts that cause, if an \
-             operator decides so, or after a week.",
+        Passed if has_failure => Some(
+            "One passed check is enough to pass. A wrong reply at another super can still keep it out of the pool.",
         ),
-        Failed if checks.excused == Some(true) => Some(
-            "The failure gives no strike yet, because the checks next to it did not show that only this service was \
-             broken, or no super tried the address family in which it was listed. Further failures can count.",
-        ),
+        Failed if is_spared_by_earlier_rules => Some("The failure gave no strike, by the rules of an earlier release."),
         Failed if !is_enforced(Some(checks)) => Some(
             "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \
              them, and policies can read the result already.",

@@ -6,6 +6,8 @@ use api::view::MoveView;
 use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
+use kernel::round::blame::ExcuseKind;
+use kernel::round::facts::Observation;
 use kernel::round::{Presence, cause, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::PingResult;
@@ -13,7 +15,7 @@ use kernel::settlement::judge::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::stored::RecentRound;
-use super::{Background, checks, situation};
+use super::{Background, checks, facts, situation};
 
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
@@ -98,10 +100,16 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         return vec![why.into()];
     };
     let has_answered = checks::has_answered(seen, background);
+    let observation = background.in_round.map(|facts| facts.observation);
     let mut text: Vec<String> = vec![match seen.presence.as_deref() {
         presence if has_answered && presence == Presence::Down.name() => {
             "The node was down: it answered, but its service failed the check.".into()
         }
+        None if observation == Some(Observation::FailedCheck) => {
+            "The node answered, but its service failed the check.".into()
+        }
+        None if observation == Some(Observation::NoAnswer) => "The node was connected, but did not answer.".into(),
+        None if observation == Some(Observation::NotSeen) => "The node was connected to no super.".into(),
         None if has_answered => "The node answered, but the round counts neither for nor against it.".into(),
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
@@ -120,16 +128,25 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
             RecentRound::Up => '+',
             RecentRound::Down => 'x',
             RecentRound::FailedCheck => 'c',
-            RecentRound::Suspect | RecentRound::Unknown | RecentRound::Out => '.',
+            RecentRound::Doubtful => '?',
+            RecentRound::Maintenance => 'm',
+            RecentRound::Unknown | RecentRound::Out => '.',
         })
         .collect();
     if strip.len() > 1 {
-        let failed = if background.recent.contains(&RecentRound::FailedCheck) { " c failed check," } else { "" };
-        let legend = format!("+ up, x down,{failed} . not counted");
+        let rare = [('c', " c failed check,"), ('?', " ? doubtful,"), ('m', " m maintenance,")];
+        let rare: String = rare.into_iter().filter(|(mark, _)| strip.contains(*mark)).map(|(_, text)| text).collect();
+        let legend = format!("+ up, x down,{rare} . not observed");
         text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
     }
     if let Some(all) = &explanation.summary {
-        text.push(format!("All members: {} up, {} down, {} unknown.", all.up, all.down, all.unknown).into());
+        text.push(
+            format!(
+                "All members, as the policies got them: {} up, {} down, {} unknown.",
+                all.up, all.down, all.unknown
+            )
+            .into(),
+        );
     }
     text
 }
@@ -156,6 +173,8 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         let causes = cause_words(background.causes, is_enforced(explanation));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
+    let excuse = explanation.excuse.as_ref().filter(|excuse| excuse.kind != ExcuseKind::SuspectRound.name());
+    text.extend(excuse.map(|excuse| facts::excuse_reason(explanation.round, excuse)));
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {

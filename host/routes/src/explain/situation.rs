@@ -4,12 +4,12 @@ use api::notify::without_standing;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, IncidentView, KeyView};
 use kernel::Standing;
-use kernel::base::format::format_duration;
-use kernel::base::format::{pluralize, rounds};
+use kernel::base::format::{format_duration, pluralize, rounds};
+use kernel::round::blame::ExcuseKind;
 
 use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;
-use super::{Background, checks};
+use super::{Background, checks, facts};
 
 /// A standing as it follows "is".
 fn standing_words(standing: &str) -> &str {
@@ -37,8 +37,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         let consequence = "Its key cannot connect again. Its earned points can still be claimed.";
         return vec![expelled.text(because(reason.as_ref())), consequence.into()];
     }
-    let mut text =
-        Vec::from_iter(explanation.cause.iter().map(|cause| Sentence::from(format!("{name} {}.", cause.text))));
+    let mut text = facts::opening(&name, explanation, background);
     text.push(format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into());
     text.extend(consequence(now, background.standing));
     text.extend(now.refused.as_ref().map(|limit| {
@@ -51,7 +50,9 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text.extend(now.held.as_ref().map(|held| {
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
-    text.extend(suspect_rounds(now.suspect_rounds));
+    if now.suspect_rounds > 1 || !background.latest.has_excuse(ExcuseKind::SuspectRound) {
+        text.extend(suspect_rounds(now.suspect_rounds));
+    }
     text.extend(checks::now(explanation, background.standing).into_iter().map(Sentence::from));
     // An early warning names the same times as the thresholds.
     let has_times =
@@ -99,7 +100,7 @@ fn suspect_rounds(count: u32) -> Option<Sentence> {
 
 fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
     let (if_away, miss) = if enforces_checks {
-        ("If it were down in every round from now on", "be down for")
+        ("If it were down without an excuse in every round from now on", "be down for")
     } else {
         ("If it missed every round from now on", "miss")
     };

@@ -20,6 +20,14 @@ impl Sentence {
         self.with("code", code.into(), None)
     }
 
+    /// Adds a text whose commands are in backticks.
+    pub fn text_with_code(mut self, text: &str) -> Self {
+        for (at, part) in text.split('`').enumerate().filter(|(_, part)| !part.is_empty()) {
+            self = if at % 2 == 0 { self.text(part) } else { self.code(format!("`{part}`")) };
+        }
+        self
+    }
+
     /// The sentence that draws the recent rounds in characters.
     pub fn recent(text: String) -> Self {
         Self::default().with("recent", text, None)

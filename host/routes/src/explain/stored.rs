@@ -7,11 +7,12 @@ use kernel::checks::report::CheckReport;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
 use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
 use store::{MoveKey, Seek, Store, StoreError};
-use supernode::incident::{self, PAGE, has_failed_check};
+use supernode::incident::{self, PAGE};
 use wire::message::Incident;
 
 use super::{ExplainError, ReadState};
@@ -26,6 +27,8 @@ pub(super) struct StoredRound {
     pub round: RoundId,
     pub record: Option<RoundRecord>,
     pub grounds: Option<Grounds>,
+    /// `None` if the member was out, or the round is deleted.
+    pub facts: Option<RoundFacts>,
     /// The member's points and their reason code.
     pub reward: Option<(i64, u16)>,
     pub exceptions: Vec<Exception>,
@@ -115,6 +118,7 @@ impl StoredRound {
             incident: incident::find_last(&latest, last_ban, standing),
             cause_grounds,
             grounds,
+            facts: record.as_ref().and_then(|record| facts_in(record, &numbers)),
             reward,
             exceptions,
             last_held: last_exceptions.into_iter().find_map(Exception::held_standing),
@@ -253,6 +257,10 @@ fn exceptions_in(record: Option<&RoundRecord>, numbers: &[MemberNumber]) -> Vec<
     exceptions
 }
 
+fn facts_in(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<RoundFacts> {
+    numbers.iter().find_map(|number| record.facts_of(*number))
+}
+
 fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {
     numbers.iter().find_map(|number| record.members.binary_search(number).ok())
 }
@@ -267,11 +275,25 @@ kernel::named_enum! {
         Up = "up",
         Down = "down",
         FailedCheck = "failed",
-        /// Down in a suspect round.
-        Suspect = "suspect",
+        Doubtful = "suspect",
+        Maintenance = "maintenance",
         Unknown = "unknown",
         /// Not in the queue.
         Out = "out",
+    }
+}
+
+impl RecentRound {
+    fn of(facts: RoundFacts) -> Self {
+        match facts.condition {
+            Condition::Up => Self::Up,
+            Condition::Down if facts.observation == Observation::FailedCheck => Self::FailedCheck,
+            Condition::Down => Self::Down,
+            Condition::Doubtful => Self::Doubtful,
+            Condition::Maintenance => Self::Maintenance,
+            Condition::Unobserved => Self::Unknown,
+            Condition::Out => Self::Out,
+        }
     }
 }
 
@@ -279,16 +301,7 @@ fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
         let Some(record) = store.round(RoundId(round))? else { break };
-        recent.push(match row_of(&record, numbers).map(|at| presence(&record, at)) {
-            None => RecentRound::Out,
-            Some(Presence::Down) if record.guard_result.is_suspect() => RecentRound::Suspect,
-            Some(Presence::Down) if numbers.iter().any(|number| has_failed_check(&record, *number)) => {
-                RecentRound::FailedCheck
-            }
-            Some(Presence::Down) => RecentRound::Down,
-            Some(Presence::Up) => RecentRound::Up,
-            Some(Presence::Unknown) => RecentRound::Unknown,
-        });
+        recent.push(facts_in(&record, numbers).map_or(RecentRound::Out, RecentRound::of));
     }
     recent.reverse();
     Ok(recent)

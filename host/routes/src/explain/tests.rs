@@ -109,6 +109,7 @@ impl Run {
             if at == sample || !is_ordinary(&before) || !is_ordinary(&self.cluster.state) {
                 let explanation = self.explain(node, &warnings);
                 let text = self.text(&explanation);
+                self.check_opening(&text, node);
                 self.check_advice(&text, &explanation, node);
                 self.check_incident(&text, &explanation, node);
                 self.check_standing(&text, &before, &settle, at);
@@ -146,6 +147,18 @@ impl Run {
         let sentences: Vec<String> =
             explanation.text.iter().flat_map(|paragraph| paragraph.sentences.clone()).collect();
         format!("seed {}, round {}\n{}", self.seed, explanation.round, sentences.join("\n"))
+    }
+
+    /// The first line says what happened, whoever is to blame.
+    fn check_opening(&mut self, text: &str, node: &NodeId) {
+        let hot = self.cluster.state.members[node].hot.clone();
+        let first = text.lines().nth(1).unwrap();
+        if hot.queue_state.is_queued() {
+            self.expect(first, "served in round", hot.presence == Presence::Up);
+            assert!(
+                hot.presence == Presence::Up || first.contains("last served at") || first.contains("not served yet")
+            );
+        }
     }
 
     fn check_advice(&mut self, text: &str, explanation: &Explanation, node: &NodeId) {
@@ -333,4 +346,20 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
         [" misses;", "It can miss at least"],
         "the seeds must reach all other cases"
     );
+}
+
+#[test]
+fn the_table_of_excuses_is_up_to_date() {
+    const UPDATE: &str = "PINGWARD_WRITE_EXCUSES=1 cargo unit pingward-routes up_to_date";
+    const HEAD: &str = "| excuse | it applies when | it ends |\n|---|---|---|\n";
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/explain.md");
+    let page = std::fs::read_to_string(path).unwrap();
+    let (before, table) = page.split_once(HEAD).unwrap();
+    let (_, after) = table.split_once("\n\n").unwrap();
+    let rows = ExcuseKind::ALL.map(|kind| format!("| `{kind}` | {} | {} |", kind.reason(), kind.end()));
+    let expected = format!("{before}{HEAD}{}\n\n{after}", rows.join("\n"));
+    if std::env::var_os("PINGWARD_WRITE_EXCUSES").is_some() {
+        std::fs::write(path, &expected).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == expected, "run `{UPDATE}` and commit {path}");
 }

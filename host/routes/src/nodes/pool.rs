@@ -81,11 +81,12 @@ struct Row {
     name: String,
     class: u32,
     endpoint: Endpoint,
+    is_old: bool,
 }
 
 impl From<PoolEntry<'_>> for Row {
-    fn from(PoolEntry { node, member, endpoint, .. }: PoolEntry<'_>) -> Self {
-        Self { node: *node, name: member.profile.name.clone(), class: member.profile.class, endpoint }
+    fn from(PoolEntry { node, member, endpoint, is_old }: PoolEntry<'_>) -> Self {
+        Self { node: *node, name: member.profile.name.clone(), class: member.profile.class, endpoint, is_old }
     }
 }
 
@@ -120,7 +121,7 @@ impl PoolSnapshot {
         let (format, class) = selection;
         let rows = self.rows.iter().filter(|row| class.is_none_or(|class| class == row.class));
         let entries: Vec<_> =
-            rows.map(|row| PoolEntryView::new(&row.node, &row.name, row.class, &row.endpoint)).collect();
+            rows.map(|row| PoolEntryView::new(&row.node, &row.name, row.class, &row.endpoint, row.is_old)).collect();
         // Clients can name any number of classes that have no entries.
         let is_stored = class.is_none() || !entries.is_empty();
         let entries_digest = (!entries.is_empty()).then(|| digest(&entries).to_string());

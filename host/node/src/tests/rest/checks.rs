@@ -8,6 +8,7 @@ use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Service;
 use kernel::policies::decide::{Description, Slot};
+use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Presence, fact, guard};
 use kernel::{Command, Join, Operation, RoundId, Seat};
 use serde_json::{Value, json};
@@ -50,17 +51,18 @@ impl Rig {
 
     /// Settles a round in which all followers answer, and pass unless they have another verdict.
     async fn settle_checks(&mut self, verdicts: &[(u8, Verdict)]) -> RoundId {
-        self.settle_excusing(verdicts, false).await
+        self.settle_excusing(verdicts, None).await
     }
 
-    async fn settle_excusing(&mut self, verdicts: &[(u8, Verdict)], excuses: bool) -> RoundId {
+    /// Like [`Rig::settle_checks`], with an excuse for all failures.
+    async fn settle_excusing(&mut self, verdicts: &[(u8, Verdict)], excuse: Option<Excuse>) -> RoundId {
         self.settle_with(&[], self.group.now_ms(), |report, state| {
             let (mode, len) = (state.check_mode(), state.queue.len());
             if mode == CheckMode::Off {
                 return;
             }
-            let (mut columns, mut confirmed, mut excused) =
-                (CheckColumns::unchecked(len), Bits::zeros(len), Bits::zeros(len));
+            let (mut columns, mut confirmed, mut excuses) =
+                (CheckColumns::unchecked(len), Bits::zeros(len), Vec::new());
             for (at, node) in state.queue.iter().enumerate() {
                 let passed = Verdict { outcome: CheckOutcome::Passed, ..Verdict::default() };
                 let verdict =
@@ -69,22 +71,30 @@ impl Rig {
                 match (verdict.outcome, mode) {
                     (CheckOutcome::Passed, _) => confirmed.set(at),
                     (_, CheckMode::Off | CheckMode::Observe) => {}
-                    (CheckOutcome::Failed, _) if !excuses => {
-                        (report.presence[at], report.facts[at]) = (Presence::Down.code(), fact::FAILED_CHECK);
+                    (CheckOutcome::Failed, _) => {
+                        report.presence[at] = if excuse.is_some() { Presence::Unknown } else { Presence::Down }.code();
+                        report.facts[at] = fact::FAILED_CHECK;
+                        excuses.extend(excuse.map(|excuse| (at, excuse)));
                     }
-                    (outcome, _) => {
+                    (CheckOutcome::Unknown, _) => {
                         report.presence[at] = Presence::Unknown.code();
-                        if outcome == CheckOutcome::Failed {
-                            excused.set(at);
-                            report.facts[at] |= if verdict == NOT_FOUND { fact::COMMON_CAUSE } else { 0 };
-                        }
+                        excuses.push((at, Excuse { kind: ExcuseKind::NoResult, until: None }));
                     }
                 }
             }
-            let (policy, base, seats) =
-                (state.slot(Slot::Check).row.active, state.meta.settled, vec![(Seat(0), columns)]);
-            let checks = CheckReport { mode, policy, base, seats, confirmed, excused, ..CheckReport::default() };
-            report.checks = Some(Box::new(checks));
+            report.checks = Some(Box::new(CheckReport {
+                mode,
+                policy: state.slot(Slot::Check).row.active,
+                base: state.meta.settled,
+                seats: vec![(Seat(0), columns)],
+                confirmed,
+                fault: None,
+                excused: Bits::zeros(len),
+                level: state.meta.level,
+            }));
+            for (at, excuse) in excuses {
+                report.set_excuse(at, excuse);
+            }
             report.guard_result = guard::evaluate(report, state);
         })
         .await
@@ -122,7 +132,7 @@ async fn the_pool_lists_the_services_that_passed_in_every_format() {
     assert_eq!(json!([pool["state"], pool["round"], pool["transport"]]), json!(["current", round.0, "http"]));
     let entry = json!({
         "node": node, "name": "follower-3", "class": 7, "address": "127.0.0.3:80", "host": "127.0.0.3", "port": 80,
-        "path": "/debian", "server_name": null,
+        "path": "/debian", "server_name": null, "old": false,
     });
     assert_eq!(pool["entries"], json!([entry]));
     let labels = json!({
@@ -158,7 +168,8 @@ async fn a_client_can_tell_an_old_pool_from_an_empty_one_and_one_that_is_off() {
     let mut rig = Rig::with_services("observe", RigOptions::default()).await;
     let current = rig.get("/v1/pool").await;
     rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, NOT_FOUND))).await;
-    let (old, before) = (rig.get_unless("/v1/pool", &current).await.json(), current.json());
+    let (old, mut before) = (rig.get_unless("/v1/pool", &current).await.json(), current.json());
+    before["entries"].as_array_mut().unwrap().iter_mut().for_each(|entry| entry["old"] = true.into());
     assert_eq!(
         json!([old["state"], old["old"]["reason"], old["old"]["since_round"], old["entries"]]),
         json!(["stale", "all_failed", before["round"], before["entries"]])
@@ -301,13 +312,14 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
     ];
     let fresh = rig.read(&path(1, "")).await;
     assert_says(&fresh, &lasting);
-    assert_says(&fresh, &["++cc (+ up, x down, c failed check, . not counted)", "5 passed, 1 failed, 0 unknown."]);
+    assert_says(&fresh, &["++cc (+ up, x down, c failed check, . not observed)", "5 passed, 1 failed, 0 unknown."]);
     assert_says(&fresh, &["The node got 0 points, because it passed no check."]);
     assert_eq!(causes(&fresh), ["failed_check", "banned", "object"]);
     for wrong in ["no answer", "no connection", "last answer", "Start"] {
         assert!(!sentences(&fresh).join(" ").contains(wrong), "{wrong}: {fresh:#}");
     }
-    assert_eq!([sentences(&fresh)[0], fresh["text"][1]["title"].as_str().unwrap()], [lasting[0], "What you can do"]);
+    assert!(sentences(&fresh)[0].starts_with(lasting[0]), "{fresh:#}");
+    assert_eq!(fresh["text"][1]["title"], "What you can do");
     // The next round has no check of the node.
     rig.settle_checks(&[]).await;
     assert_eq!(rig.read(&node_path(1, "")).await["cause"], fresh["cause"]);
@@ -332,22 +344,49 @@ async fn a_failure_without_a_strike_is_explained() {
     assert_says(&rig.read(&path(1, "")).await, &first);
     rig.set_mode("enforce").await;
 
-    rig.settle_excusing(&[(1, STALE), (2, HostReason::Busy.into())], true).await;
-    let neutral = "The node answered, but the round counts neither for nor against it.";
-    assert_says(&rig.read(&path(1, "")).await, &[neutral, "no strike yet", "Its service is not in the pool."]);
-    let void = "'s check did not count: the super was overloaded or delayed.";
-    assert_says(
-        &rig.read(&path(2, "")).await,
-        &[neutral, void, "Its service is in the pool.", "is 127.0.0.2:80/debian."],
+    let until = rig.group.read(|state| state.meta.settled.plus(2));
+    let patience = Excuse { kind: ExcuseKind::Patience, until: Some(until) };
+    let unjudged = Verdict { outcome: CheckOutcome::Unknown, ..NOT_FOUND };
+    rig.settle_excusing(&[(1, STALE), (2, HostReason::Busy.into()), (3, unjudged)], Some(patience)).await;
+    let excused = rig.read(&path(1, "")).await;
+    let lines = sentences(&excused);
+    assert!(
+        lines[0].starts_with("follower-1 failed its check: 3 days behind, limit 6 h. It last served at"),
+        "{lines:#?}"
     );
+    assert!(lines[1].contains("is excused (patience)") && lines[2].contains(&format!("until round {until}, at")));
+    assert_says(&excused, &["not in the pool, because it failed its last check", "Repair the node's service"]);
+    assert!(!lines.join(" ").contains("it would be"), "{lines:#?}");
+    for part in [&excused, &excused["now"]] {
+        assert_eq!(
+            json!([part["observation"], part["condition"], part["excuse"]["kind"], part["excuse"]["until_round"]]),
+            json!(["failed_check", "down", "patience", until.0])
+        );
+    }
+    assert_eq!(rig.read(&node_path(1, "")).await["cause"], excused["cause"]);
+
+    let void = rig.read(&path(2, "")).await;
+    assert!(sentences(&void)[0].starts_with("No super could judge the service of follower-2: the checking machine"));
+    assert_says(&void, &["is excused (no_result)", "Its service is in the pool.", "is 127.0.0.2:80/debian."]);
+    assert_eq!([causes(&void), causes(&rig.read(&path(3, "")).await)], [["unchecked"], ["unjudged"]]);
     let earlier = rig.read(&path(1, &format!("?round={observed}"))).await;
     assert_says(&earlier, &first);
     assert_says(&earlier, &["In round 6, ", "'s check failed after 2.0 ms: 3 days behind"]);
+}
 
-    rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, STALE))).await;
-    let suspect = ["down at once", "most checks of a super failed", "stays in the pool", "only if the service passes"];
-    assert_says(&rig.read(&path(3, "")).await, &suspect);
-
-    rig.settle_excusing(&[(4, NOT_FOUND)], true).await;
-    assert_says(&rig.read(&path(4, "")).await, &[neutral, "no strike, because its cause may be a common one"]);
+#[tokio::test]
+async fn a_failure_that_all_share_gets_no_advice_to_repair() {
+    let common_cause = Excuse { kind: ExcuseKind::CommonCause, until: None };
+    for (excuse, kind, advice) in
+        [(None, "suspect_round", "The supers may be the cause"), (Some(common_cause), "common_cause", "origin")]
+    {
+        let mut rig = Rig::with_services("enforce", RigOptions::default()).await;
+        rig.settle_excusing(&[1, 2, 3, 4, 5, 6].map(|n| (n, STALE)), excuse).await;
+        let shared = rig.read(&path(3, "")).await;
+        assert!(sentences(&shared)[0].starts_with("follower-3 failed its check: 3 days behind"), "{shared:#}");
+        assert_says(&shared, &["down at once", "stays in the pool as an old entry", "only if the service passes"]);
+        assert_eq!(json!([shared["now"]["excuse"]["kind"], shared["now"]["old_in_pool"]]), json!([kind, true]));
+        assert!(shared["advice"][0]["text"].as_str().unwrap().contains(advice), "{shared:#}");
+        assert!(!sentences(&shared).join(" ").contains("Repair"), "{shared:#}");
+    }
 }

@@ -1,4 +1,4 @@
-use kernel::round::fact;
+use kernel::round::{cause, fact};
 use kernel::{Command, Leave, Operation, RoundId};
 use serde_json::{Value, json};
 use supernode::group::Disks;
@@ -48,6 +48,27 @@ async fn the_advice_follows_what_the_supers_saw_last() {
         }
         assert!(causes(&rig.read(&path(2, "")).await).is_empty());
     }
+}
+
+#[tokio::test]
+async fn the_first_line_says_what_happened_whoever_is_to_blame() {
+    let mut rig = Rig::new().await.with_followers(8).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    rig.propose(Command::Leave(Leave { node: key(8).id(), now_ms: 0 })).await;
+    let round = rig.settle(&[1, 2, 3, 4, 5, 6, 8]).await;
+    rig.settle_with(&[1, 2, 3, 4, 5, 6], rig.group.now_ms(), |report, _| report.guard_result.causes = cause::MISSING)
+        .await;
+    for (follower, opening, condition) in [
+        (1, "follower-1 was connected, but did not answer. It last served at", "doubtful"),
+        (7, &format!("follower-7 served in round {}.", round.next()), "up"),
+        (8, "follower-8 was not connected. It last served at", "out"),
+    ] {
+        let explanation = rig.read(&path(follower, "")).await;
+        assert!(sentences(&explanation)[0].starts_with(opening), "{explanation:#}");
+        assert_eq!(explanation["now"]["condition"], condition);
+    }
+    assert_says(&rig.read(&path(1, "")).await, &["is excused (suspect_round)", "ends with the next trusted round"]);
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ export const MODE_EFFECTS = {
   enforce: "Checks are enforced: a node is up only if it answers and passes a check.",
 };
 
-const EXCUSED = "This failure gives no strike, because no passed checks around it show that only this service is broken.";
+const EXCUSED = "This failure is excused, so it gives no strike. The explanation says why, and until when.";
 
 const COLUMNS = {
   Super: (check) => check.observer,
@@ -37,8 +37,8 @@ export function checkNotice(checks, subject) {
   }
   const isEnforced = checks.mode === "enforce";
   const hint = isEnforced
-    ? "While its checks fail, a node is not paid, stays out of the pool, and can get strikes."
-    : "While its checks fail, a node stays out of the pool. It is still up, because checks are not enforced.";
+    ? "While its checks fail, a node is not paid and can get strikes. It leaves the pool, unless most others fail too."
+    : "It leaves the pool, unless most others fail too. It is still up, because checks are not enforced.";
   return html`<${Notice} tone=${isEnforced ? "bad" : "warn"} title="${subject} failed its check" quote=${deciding.text}
     hint=${hint} />`;
 }

@@ -9,7 +9,7 @@ import { Card, Loaded, code, withCode } from "./basics.js";
 import { CHECK_FAILED } from "./checks.js";
 import { presenceMark } from "./strip.js";
 
-const RECENT = { up: "up", down: "down", failed: CHECK_FAILED, out: "not pinged" };
+const RECENT = { up: "up", down: "down", failed: CHECK_FAILED, suspect: "doubtful", maintenance: "maintenance", out: "not pinged" };
 
 const READS = /^pingward (explain|objections) /;
 
@@ -50,6 +50,7 @@ export function useExplanation(node, round) {
     maintenance?.status,
     address,
     node.cause?.kind,
+    node.cause?.cure,
     node.ban?.over,
     node.check?.outcome,
   ];

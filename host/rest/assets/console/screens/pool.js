@@ -17,7 +17,7 @@ const MIN_GAP_MS = 1_000;
 const FORMATS = { json: "JSON", http_sd: "Prometheus (http_sd)", lines: "One address per line" };
 const FILE_NAMES = { json: "pool.json", http_sd: "pool-targets.json", lines: "pool.txt" };
 const COLUMNS = {
-  Node: nodeLink,
+  Node: (entry) => html`${nodeLink(entry)} ${entry.old && html`<span class="badge warn">old</span>`}`,
   Endpoint: (entry) => code(entry.address + (entry.path ?? "")),
   "Server name": (entry) => entry.server_name ?? NONE,
   Class: (entry) => entry.class,
@@ -33,16 +33,17 @@ function StateNotice({ pool }) {
   return (
     pool.old &&
     html`<${Notice} tone="warn" title="This list is old"
-      hint="It is that of round ${number(pool.old.since_round)} (${time(pool.old.since_ms)}), because ${pool.old.text}." />`
+      hint="It was last current in round ${number(pool.old.since_round)} (${time(pool.old.since_ms)}): ${pool.old.text}. Entries without a current pass are marked." />`
   );
 }
 
-function Stats({ size, last }) {
+function Stats({ entries, last }) {
+  const [size, old] = [entries.length, entries.filter((entry) => entry.old).length];
   const failed = last?.failed > 0 ? html`<a href="#/nodes?sort=check">Show the reasons</a>` : "in the last round";
-  const others = last?.passed - size;
+  const others = last?.passed - (size - old);
   const note = others > 0 ? `not counting ${number(others)} in maintenance or held back` : size === 1 ? "endpoint" : "endpoints";
   return html`<div class="stats">
-    <${Stat} label="In the pool" value=${number(size)} note=${note} />
+    <${Stat} label="In the pool" value=${number(size)} note=${old > 0 ? `${number(old)} without a current pass` : note} />
     <${Stat} label="Checks passed" value=${number(last?.passed)} note="in the last round" />
     <${Stat} label="Checks failed" value=${number(last?.failed)} note=${failed} />
     <${Stat} label="Unknown" value=${number(last?.unknown)} note="no check that counts" />
@@ -90,7 +91,7 @@ export default function Pool({ status, query }) {
     <${Loaded} from=${pool}>
       ${(data) => html`
         <${StateNotice} pool=${data} />
-        ${checks && html`<${Stats} size=${data.entries.length} last=${checks.last} />`}
+        ${checks && html`<${Stats} entries=${data.entries} last=${checks.last} />`}
         ${checks && html`<${Endpoints} entries=${data.entries} search=${search} wantedClass=${wantedClass} />`}
         <${Uses} wantedClass=${wantedClass} />`}
     <//>

@@ -1,0 +1,64 @@
+//! The first lines of an explanation: what the supers saw in the last round, and its excuse.
+
+use api::view::MemberChecks;
+use api::view::explanation::{Explanation, RoundExcuse};
+use kernel::Standing;
+use kernel::round::facts::{Condition, Observation};
+
+use super::Background;
+use super::spans::Sentence;
+
+pub(super) fn opening(name: &str, explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let now = &explanation.now;
+    let cause = explanation.cause.as_ref().map(|cause| format!("{name} {}.", cause.text));
+    if background.latest.observation == Observation::Served {
+        let mut text = vec![Sentence::from(format!("{name} served in round {}.", now.round))];
+        // A check that is only observed can fail beside that.
+        text.extend(cause.map(Sentence::from));
+        return text;
+    }
+    let first = Sentence::from(cause.unwrap_or_else(|| without_cause(name, explanation, background)));
+    let mut text = vec![match now.last_served_ms {
+        Some(ms) => first.text(" It last served at ").time(ms).text("."),
+        None => first.text(" It has not served yet."),
+    }];
+    if background.latest.condition == Condition::Doubtful {
+        text.push("The round is doubtful: the fault may lie with the supers.".into());
+    }
+    if let Some(excuse) = &now.excuse {
+        text.push(excuse_reason(now.round, excuse));
+        text.push(excuse_end(excuse));
+    }
+    text
+}
+
+/// The first sentence for a member that did not serve, and of which no fault is known.
+fn without_cause(name: &str, explanation: &Explanation, background: &Background) -> String {
+    let now = &explanation.now;
+    if background.latest.observation != Observation::Unobserved {
+        if background.standing == Standing::Banned && now.until_ms.is_some() {
+            return format!("{name} is not seen, because no super pings it during its ban.");
+        }
+        return format!("{name} is not seen.");
+    }
+    match now.checks.as_ref().and_then(MemberChecks::unknown_reason) {
+        Some(reason) if background.enforces_checks => format!("No super could judge the service of {name}: {reason}."),
+        Some(_) | None if now.round == 0 => format!("No super has looked at {name} yet."),
+        Some(_) | None => format!("No super could look at {name} in round {}.", now.round),
+    }
+}
+
+pub(super) fn excuse_reason(round: u64, excuse: &RoundExcuse) -> Sentence {
+    format!("Round {round} is excused ({}), because {}.", excuse.kind, excuse.reason).into()
+}
+
+fn excuse_end(excuse: &RoundExcuse) -> Sentence {
+    let end = Sentence::from("This excuse ends ").text_with_code(&excuse.end).text(".");
+    match (excuse.until_round, excuse.until_ms) {
+        (Some(round), Some(ms)) => {
+            end.text(format!(" It lasts at most until round {round}, at about ")).time(ms).text(".")
+        }
+        (Some(_), None) => end.text(" It covers no further round."),
+        (None, _) => end,
+    }
+}
