@@ -29,7 +29,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, timeout_at};
 use wire::stagger;
 
-use crate::resolver::Resolver;
+pub use crate::resolver::{Found, MAX_LOOKUPS, Resolver};
 use crate::tls::Authorities;
 
 /// Most addresses of a name that one exchange tries.

@@ -13,15 +13,17 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// Most lookups at a time.
-pub(crate) const MAX_LOOKUPS: usize = 128;
+pub const MAX_LOOKUPS: usize = 128;
 
-pub(crate) type Found = Result<Vec<IpAddr>, HostReason>;
+/// The addresses of a name. The error is `NoSuchName` only if the name service has answered so.
+pub type Found = Result<Vec<IpAddr>, HostReason>;
 type LookUp = dyn Fn(&str) -> Found + Send + Sync;
 /// Changes once, when the lookup ends.
 type Answer = watch::Receiver<Found>;
 
+/// Clones share their running lookups.
 #[derive(Clone)]
-pub(crate) struct Resolver {
+pub struct Resolver {
     look_up: Arc<LookUp>,
     running: Arc<Mutex<BTreeMap<String, Answer>>>,
 }
@@ -50,12 +52,13 @@ impl fmt::Debug for Resolver {
 }
 
 impl Resolver {
-    pub(crate) fn new(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Self {
+    /// A resolver that calls a blocking function instead of the system's.
+    pub fn new(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Self {
         Self { look_up: Arc::new(look_up), running: Arc::default() }
     }
 
     /// The addresses of a name, in the order that the system prefers.
-    pub(crate) async fn resolve(&self, name: &str) -> Found {
+    pub async fn resolve(&self, name: &str) -> Found {
         let mut answer = self.start(name)?;
         answer.changed().await.map_err(|_| HostReason::Unresolved)?;
         answer.borrow().clone()

@@ -2,6 +2,7 @@
 
 mod file;
 mod format;
+mod names;
 mod publisher;
 mod source;
 mod watch;
@@ -81,13 +82,17 @@ fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
             field(&entry.name),
             short(&entry.node),
             field(&entry.class),
-            field(&entry.address),
+            format!("{}{}", field(&entry.address), if entry.old { " (old)" } else { "" }),
             field(&entry.path),
             field(&entry.server_name),
         ]);
     }
     let members = pluralize(&pool.entries.len(), "member", "members");
-    format!("{}{members}{scope} after round {}\n{remark}", columns.text(""), pool.round)
+    let old = match pool.entries.iter().filter(|entry| entry.old).count() {
+        0 => String::new(),
+        count => format!(", {count} of them without a current pass"),
+    };
+    format!("{}{members}{scope} after round {}{old}\n{remark}", columns.text(""), pool.round)
 }
 
 #[cfg(test)]

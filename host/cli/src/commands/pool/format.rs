@@ -12,6 +12,8 @@ use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Host, Service, ServiceError};
 use kernel::{NodeId, is_name};
 
+use super::names::Answers;
+
 const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
 /// The beginning of the second line, while the list is not current.
 const OLD: &str = "# This list is old: ";
@@ -71,6 +73,9 @@ pub enum Omission {
     Path,
     Name,
     Port,
+    NoAddress,
+    OtherAddress,
+    Unresolved,
     Repeated,
     Invalid,
 }
@@ -84,6 +89,9 @@ impl Omission {
             Self::Path => "the path prefix differs from --path",
             Self::Name => "the server name differs from --name",
             Self::Port => "the port differs from --port",
+            Self::NoAddress => "its server name does not resolve; its owner must correct `service.name` or the DNS",
+            Self::OtherAddress => "its server name does not resolve to the address that passed the check",
+            Self::Unresolved => "the name service has not answered for its server name yet",
             Self::Repeated => "the file has this member, address or URL already",
             Self::Invalid => "the super sent an invalid entry",
         }
@@ -126,7 +134,31 @@ const fn sends_name(transport: Transport) -> bool {
 }
 
 impl Layout {
-    pub fn render(&self, pool: &PoolView) -> Content {
+    /// The names whose addresses [`Layout::render`] needs.
+    pub fn names_to_resolve(&self, pool: &PoolView) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for entry in &pool.entries {
+            if let Ok((host, service)) = parse(entry)
+                && self.publishes_unchecked_name(&host, &service, transport_of(pool))
+            {
+                names.insert(service.name);
+                if let Host::Name(approved) = host {
+                    names.insert(approved);
+                }
+            }
+        }
+        names
+    }
+
+    /// Whether the file would have a name that no super has resolved.
+    fn publishes_unchecked_name(&self, host: &Host, service: &Service, transport: Transport) -> bool {
+        let is_approved = matches!(host, Host::Name(approved) if *approved == service.name);
+        self.format == FileFormat::Urls && sends_name(transport) && !service.name.is_empty() && !is_approved
+    }
+
+    /// `old_text` is the file that the content replaces.
+    pub fn render(&self, pool: &PoolView, answers: &Answers, old_text: &str) -> Content {
+        let published: BTreeSet<&str> = old_text.lines().collect();
         let transport = transport_of(pool);
         let mut content = Content { text: HEADER.into(), ..Content::default() };
         if self.format == FileFormat::Haproxy {
@@ -137,7 +169,10 @@ impl Layout {
             let node = NodeId::parse(&entry.node).ok();
             let name = entry.name.clone().filter(|name| is_name(name));
             let name = name.unwrap_or_else(|| node.map_or_else(|| "?".into(), |node| short(&node.to_string())));
-            match node.ok_or(Omission::Invalid).and_then(|node| Ok((node, self.target(entry, transport)?))) {
+            match node
+                .ok_or(Omission::Invalid)
+                .and_then(|node| Ok((node, self.target(entry, transport, answers, &published)?)))
+            {
                 Ok((node, target)) if nodes.insert(node) && targets.insert(target.clone()) => {
                     content.text.push_str(&self.line(node, &target, &name));
                     content.members += 1;
@@ -166,22 +201,29 @@ impl Layout {
     }
 
     /// What the file's reader connects to: a URL, an address with its port, or an address alone.
-    fn target(&self, entry: &PoolEntryView, transport: Transport) -> Result<String, Omission> {
-        let [path, server_name] = [&entry.path, &entry.server_name].map(|text| text.as_deref().unwrap_or_default());
-        // HAProxy reads the address or port 0 as "that of the client's connection".
-        let service = Service::new(entry.port, path, server_name).map_err(|_| Omission::Invalid)?;
-        let host = match entry.host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-            Ok(ip) if ip.is_unspecified() => return Err(Omission::Invalid),
-            Ok(ip) => Host::Ip(ip.into()),
-            Err(_) => Host::Name(name(&entry.host).map_err(|_| Omission::Invalid)?),
-        };
+    fn target(
+        &self,
+        entry: &PoolEntryView,
+        transport: Transport,
+        answers: &Answers,
+        published: &BTreeSet<&str>,
+    ) -> Result<String, Omission> {
+        let (host, service) = parse(entry)?;
         let target = match (self.format, &host) {
             (FileFormat::Urls, _) => url(transport, &host, &service),
             (_, Host::Name(_)) => return Err(Omission::HostName),
             (FileFormat::Hosts, Host::Ip(ip)) => IpAddr::from(*ip).to_string(),
             (_, Host::Ip(ip)) => SocketAddr::new((*ip).into(), service.port).to_string(),
         };
-        self.check_request(&service, transport).map(|()| target)
+        self.check_request(&service, transport)?;
+        if self.publishes_unchecked_name(&host, &service, transport) {
+            match check_name(&service.name, &host, answers) {
+                // A start during an outage of the resolver must not empty the list.
+                Err(Omission::Unresolved) if published.contains(target.as_str()) => {}
+                checked => checked?,
+            }
+        }
+        Ok(target)
     }
 
     /// Tests that the service was checked with the request that it will get.
@@ -213,6 +255,31 @@ impl Layout {
             FileFormat::Urls => format!("{target}\n"),
         }
     }
+}
+
+fn parse(entry: &PoolEntryView) -> Result<(Host, Service), Omission> {
+    let [path, server_name] = [&entry.path, &entry.server_name].map(|text| text.as_deref().unwrap_or_default());
+    // HAProxy reads the address or port 0 as "that of the client's connection".
+    let service = Service::new(entry.port, path, server_name).map_err(|_| Omission::Invalid)?;
+    let host = match entry.host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) if ip.is_unspecified() => return Err(Omission::Invalid),
+        Ok(ip) => Host::Ip(ip.into()),
+        Err(_) => Host::Name(name(&entry.host).map_err(|_| Omission::Invalid)?),
+    };
+    Ok((host, service))
+}
+
+/// Tests that a name leads to the host that passed the check.
+fn check_name(name: &str, host: &Host, answers: &Answers) -> Result<(), Omission> {
+    let addresses = answers.addresses(name).ok_or(Omission::Unresolved)?;
+    if addresses.is_empty() {
+        return Err(Omission::NoAddress);
+    }
+    let checked = match host {
+        Host::Ip(ip) => vec![IpAddr::from(*ip)],
+        Host::Name(approved) => answers.addresses(approved).ok_or(Omission::Unresolved)?.to_vec(),
+    };
+    if checked.iter().any(|address| addresses.contains(address)) { Ok(()) } else { Err(Omission::OtherAddress) }
 }
 
 /// The URL has a declared name or path only if the check has sent it.

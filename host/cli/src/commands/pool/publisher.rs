@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::file::PoolFile;
 use super::format::{Content, Layout, Omission, has_same_list, is_own_file, marked_as_old};
+use super::names::Names;
 use super::source::Reading;
 use super::{OFF, OFF_HINT, STALE_HINT};
 
@@ -62,6 +63,7 @@ pub struct Update {
 pub struct Publisher {
     pub out: PathBuf,
     pub layout: Layout,
+    pub names: Names,
     pub min: usize,
     pub command: Option<CommandLine>,
     pub time_limit: Duration,
@@ -74,6 +76,13 @@ pub struct Publisher {
 impl Publisher {
     pub fn file(&self) -> Result<PoolFile, Failure> {
         PoolFile::find(&self.out).map_err(|error| self.unwritable(&error))
+    }
+
+    /// Begins to resolve the names that the file needs, and waits at most `patience` for new ones.
+    pub async fn resolve_names(&mut self, reading: &Reading, patience: Duration) {
+        if let Ok(pool) = reading {
+            self.names.follow(self.layout.names_to_resolve(pool), patience).await;
+        }
     }
 
     /// Writes the list, or else a notice into the old file.
@@ -97,13 +106,16 @@ impl Publisher {
             let message = format!("the pool is old since {}: {}", format_utc(old.since_ms), old.reason.text());
             (Obstacle::OldPool(old.reason), Failure::new(message, STALE_HINT))
         });
-        // The list in a backup is older than the one in the file.
+        let own_text = self.read().filter(|text| is_own_file(text));
+        // The list in a backup is older than the one in the file. Any other old list still follows the checks.
         if let Some(problem @ (Obstacle::OldPool(OldReason::Restored), _)) = &problem
-            && self.read().is_some_and(|text| is_own_file(&text))
+            && own_text.is_some()
         {
             return Err(problem.clone());
         }
-        let Content { text, members, omitted } = self.layout.render(&pool);
+        let answers = self.names.answers();
+        let Content { text, members, omitted } =
+            self.layout.render(&pool, &answers.borrow(), &own_text.unwrap_or_default());
         self.log_omissions(omitted);
         self.log_ignored(self.layout.ignored_options(&pool));
         if members < self.min {

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use api::view::{OldPoolView, OldReason, PoolEntryView};
 use config::CommandLine;
+use kernel::checks::result::HostReason;
+use probe::Resolver;
 
 use super::format::{FileFormat, Layout, Omission};
+use super::names::{Answers, Names};
 use super::publisher::{Obstacle, Publisher};
 use super::source::Reading;
 use super::*;
@@ -37,9 +40,17 @@ fn layout(format: FileFormat) -> Layout {
     Layout { format, path: None, name: None, port: None, backend: None }
 }
 
+fn answers() -> Answers {
+    let mut answers = Answers::default();
+    answers.record("a.org", Ok(vec![[192, 0, 2, 1].into(), [192, 0, 2, 4].into()]));
+    answers.record("gone.org", Err(HostReason::NoSuchName));
+    answers.record("failing.org", Err(HostReason::Unresolved));
+    answers
+}
+
 /// The file without its lines of comments.
 fn lines(layout: &Layout, entries: &[PoolEntryView]) -> String {
-    let text = layout.render(&view(PoolState::Current, entries)).text;
+    let text = layout.render(&view(PoolState::Current, entries), &answers(), "").text;
     text.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect()
 }
 
@@ -78,12 +89,34 @@ fn a_mirror_list_has_the_name_and_path_of_each_member() {
         ("udp", "udp://192.0.2.1:80 udp://[2001:db8::2]:443 udp://a.org:80 udp://192.0.2.4:80"),
     ] {
         let pool = PoolView { transport: Some(transport.into()), ..view(PoolState::Current, &entries) };
-        let text = layout(FileFormat::Urls).render(&pool).text;
+        let text = layout(FileFormat::Urls).render(&pool, &answers(), "").text;
         assert_eq!(text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join(" "), expected);
         assert_eq!(text.contains("# m-4 is left out"), transport != "udp");
     }
     let debian = Layout { path: Some("/pub/debian".into()), ..layout(FileFormat::Urls) };
     assert_eq!(lines(&debian, &entries), "http://a.org/pub/debian/\n");
+}
+
+#[test]
+fn a_mirror_list_has_a_name_only_if_it_leads_to_the_address_that_passed() {
+    let named = |number, host, name: &str| PoolEntryView { server_name: Some(name.into()), ..entry(number, host) };
+    let entries = [
+        named(2, "192.0.2.2", "a.org"),
+        named(1, "192.0.2.1", "a.org"),
+        named(3, "192.0.2.3", "gone.org"),
+        named(4, "192.0.2.4", "failing.org"),
+        named(5, "approved.org", "approved.org"),
+        named(6, "gone.org", "a.org"),
+    ];
+    let (urls, pool) = (layout(FileFormat::Urls), view(PoolState::Current, &entries));
+    assert_eq!(Vec::from_iter(urls.names_to_resolve(&pool)), ["a.org", "failing.org", "gone.org"]);
+    assert!(layout(FileFormat::Nginx).names_to_resolve(&pool).is_empty());
+    assert_eq!(lines(&urls, &entries), "http://a.org/\nhttp://approved.org/\n");
+    let omitted = urls.render(&pool, &answers(), "").omitted;
+    let names = [Omission::OtherAddress, Omission::NoAddress, Omission::Unresolved].map(|why| omitted[&why].join(" "));
+    assert_eq!(names, ["m-2 m-6", "m-3", "m-4"]);
+    let kept = urls.render(&pool, &answers(), "http://gone.org/\nhttp://failing.org/\n").text;
+    assert!(kept.contains("http://failing.org/") && !kept.contains("http://gone.org/"), "{kept}");
 }
 
 #[test]
@@ -105,14 +138,17 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
     let omitted =
         [(Omission::Name, "m-3"), (Omission::Port, "m-4"), (Omission::HostName, "m-5"), (Omission::Path, "m-6")];
     let mut pool = view(PoolState::Current, &entries);
-    assert_eq!(chosen.render(&pool).omitted, omitted.map(|(why, name)| (why, vec![name.to_owned()])).into());
-    assert!(chosen.render(&pool).text.contains("\n# m-4 is left out: the port differs from --port\n"));
+    assert_eq!(
+        chosen.render(&pool, &answers(), "").omitted,
+        omitted.map(|(why, name)| (why, vec![name.to_owned()])).into()
+    );
+    assert!(chosen.render(&pool, &answers(), "").text.contains("\n# m-4 is left out: the port differs from --port\n"));
     assert_eq!(chosen.ignored_options(&pool), [""; 0]);
     pool.transport = Some("udp".into());
     assert_eq!(chosen.ignored_options(&pool), ["--path", "--name"]);
     for (transport, members) in [("https", 1), ("tls", 1), ("udp", 4), ("unknown", 1)] {
         pool.transport = Some(transport.into());
-        assert_eq!(chosen.render(&pool).members, members, "{transport}");
+        assert_eq!(chosen.render(&pool, &answers(), "").members, members, "{transport}");
     }
 }
 
@@ -129,7 +165,7 @@ fn no_text_of_a_super_becomes_a_directive() {
     ];
     let nginx = layout(FileFormat::Nginx);
     assert_eq!(lines(&nginx, &entries), format!("server 192.0.2.1:80; # {}\n", &key(1)[..8]));
-    let omitted = nginx.render(&view(PoolState::Current, &entries)).omitted;
+    let omitted = nginx.render(&view(PoolState::Current, &entries), &answers(), "").omitted;
     assert_eq!([Omission::Invalid, Omission::Repeated].map(|why| omitted[&why].len()), [4, 2]);
     let entries = [
         PoolEntryView { path: Some("/a\nhttp://b.org".into()), ..entry(1, "192.0.2.1") },
@@ -144,6 +180,7 @@ fn publisher(folder: &Path, script: &str) -> Publisher {
     Publisher {
         out: folder.join("pool.conf"),
         layout: layout(FileFormat::Nginx),
+        names: Names::new(Resolver::new(|_| Err(HostReason::Unresolved))),
         min: 1,
         command: CommandLine::new(&["sh", "-c", script].map(String::from), folder),
         time_limit: Duration::from_secs(180),
@@ -199,6 +236,12 @@ async fn an_old_list_has_a_notice_that_causes_no_reload() {
     }
     publisher.update(current(2)).unwrap();
     assert_eq!((read(), publisher.reload().await), (list, Ok(false)));
+
+    // A mirror that dies while the origin is down leaves the file.
+    for (reason, members) in [(OldReason::AllFailed, 1), (OldReason::Unchecked, 2)] {
+        assert!(publisher.update(old(reason, members)).unwrap().is_changed);
+        assert_eq!((read().matches("server ").count(), publisher.reload().await), (usize::from(members), Ok(true)));
+    }
 }
 
 #[tokio::test]
@@ -223,7 +266,10 @@ fn the_list_says_when_it_is_empty_or_old() {
     let mut pool = view(PoolState::Current, &[entry(1, "192.0.2.1")]);
     assert!(pool_text(&pool, None).ends_with("0      192.0.2.1:80  -     -\n1 member after round 9\n"));
     (pool.state, pool.old) = (PoolState::Stale, Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked)));
-    assert!(pool_text(&pool, None).contains("old, from round 7"));
+    pool.entries[0].old = true;
+    for words in ["192.0.2.1:80 (old)", "1 of them without a current pass", "old, from round 7"] {
+        assert!(pool_text(&pool, None).contains(words), "{words}");
+    }
     assert!(pool_text(&view(PoolState::Stale, &[]), Some(2)).starts_with("no member of class 2 is in the pool"));
     assert!(pool_text(&view(PoolState::Stale, &[]), None).contains("may be old"));
     assert!(pool_text(&view(PoolState::Off, &[]), None).contains("checks.mode observe"));

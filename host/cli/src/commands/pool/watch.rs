@@ -15,16 +15,24 @@ use commands::options::source::ReadLevel;
 use commands::text::{pluralize, print};
 use config::CommandLine;
 use net::retry::RetryDelay;
+use probe::Resolver;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch::{Receiver, channel};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::format::Layout;
+use super::names::Names;
 use super::publisher::{Obstacle, Publisher, Update};
 use super::source::{Reading, Source};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longest wait for the lookups of new names, after which the file is written without them.
+const NAME_PATIENCE: Duration = Duration::from_millis(500);
+/// The same with `--once`, which gets no second chance.
+const ONCE_NAME_PATIENCE: Duration = Duration::from_secs(15);
+/// Time in which answers of the name service are collected for one update.
+const ANSWER_PAUSE: Duration = Duration::from_millis(200);
 /// Range of the waits before a failed command runs again.
 const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from_secs(30));
 
@@ -80,6 +88,7 @@ impl Watch {
         let publisher = Publisher {
             out: self.out,
             layout: self.layout,
+            names: Names::new(Resolver::default()),
             min: self.min,
             command: CommandLine::new(&self.command, Path::new("")),
             time_limit: self.timeout.map_or(COMMAND_TIMEOUT, Duration::from_millis),
@@ -121,7 +130,10 @@ impl Watcher {
 
     async fn run(mut self, mut source: Source, once: bool) -> Result<(), Failure> {
         if once {
-            let update = self.publisher.update(source.read().await);
+            let reading = source.read().await;
+            self.publisher.resolve_names(&reading, ONCE_NAME_PATIENCE).await;
+            self.publisher.names.give_up();
+            let update = self.publisher.update(reading);
             if let Ok(update) = &update {
                 self.print(update);
             }
@@ -145,17 +157,30 @@ impl Watcher {
 
     async fn publish(&mut self, mut readings: Receiver<Option<Reading>>) -> Infallible {
         let mut is_first = true;
+        let mut answers = self.publisher.names.answers();
         loop {
-            let is_due = tokio::select! {
+            let has_news = tokio::select! {
                 biased;
-                _ = readings.changed() => {
-                    let reading = readings.borrow_and_update().clone();
-                    let update = reading.and_then(|reading| self.update(reading));
-                    let news = update.filter(|update| std::mem::take(&mut is_first) || update.is_changed);
-                    news.inspect(|update| self.print(update)).is_some() || self.retry_at.is_none()
+                _ = readings.changed() => true,
+                _ = answers.changed() => {
+                    sleep(ANSWER_PAUSE).await;
+                    true
                 }
-                () = sleep_until(self.retry_at.unwrap_or_else(Instant::now)), if self.retry_at.is_some() => true,
+                () = sleep_until(self.retry_at.unwrap_or_else(Instant::now)), if self.retry_at.is_some() => false,
             };
+            let mut is_due = !has_news || self.retry_at.is_none();
+            let reading = if has_news { readings.borrow_and_update().clone() } else { None };
+            if let Some(reading) = reading {
+                self.publisher.resolve_names(&reading, NAME_PATIENCE).await;
+                answers.mark_unchanged();
+                if let Some(update) = self.update(reading)
+                    && (is_first || update.is_changed)
+                {
+                    self.print(&update);
+                    is_first = false;
+                    is_due = true;
+                }
+            }
             if is_due {
                 self.reload().await;
             }
