@@ -149,7 +149,7 @@ impl Run {
         format!("seed {}, round {}\n{}", self.seed, explanation.round, sentences.join("\n"))
     }
 
-    /// The first line says what happened, whoever is to blame.
+    /// The first line says what happened, with or without a strike.
     fn check_opening(&mut self, text: &str, node: &NodeId) {
         let hot = self.cluster.state.members[node].hot.clone();
         let first = text.lines().nth(1).unwrap();

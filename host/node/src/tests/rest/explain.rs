@@ -51,7 +51,7 @@ async fn the_advice_follows_what_the_supers_saw_last() {
 }
 
 #[tokio::test]
-async fn the_first_line_says_what_happened_whoever_is_to_blame() {
+async fn the_first_line_says_what_happened_with_or_without_a_strike() {
     let mut rig = Rig::new().await.with_followers(8).await;
     rig.raise_level().await;
     rig.settle(&[]).await;
