@@ -1,9 +1,13 @@
 //! Runs transcripts. Each file in `scripts/AREA/` shows one behaviour and is named after it. The first lines explain
 //! the purpose. They are followed by blocks of commands, `---`, and the expected output. [`run`] lists the commands.
 //!
+//! Transcripts run at the newest feature level. Those in `earlier_levels` pin the behaviour of another one, and have that
+//! level in their names.
+//!
 //! With `PINGWARD_SCRIPTS=write`, the test writes the output to the files instead of comparing it. Review the
 //! difference before you commit it.
 
+mod checked_rounds;
 mod encoding;
 mod policy_rollback;
 mod previews;
@@ -13,17 +17,21 @@ mod run;
 mod stored_rows;
 pub(crate) mod world;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+
+use crate::FeatureLevel;
 
 #[test]
 fn scripts_print_the_expected_output() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/scripts");
     let write = std::env::var("PINGWARD_SCRIPTS").is_ok_and(|value| value == "write");
     let mut count = 0;
+    let mut levels = BTreeSet::new();
     for area in sorted_entries(&root).into_iter().filter(|path| path.is_dir()) {
         for path in sorted_entries(&area) {
             let text = std::fs::read_to_string(&path).unwrap();
-            let printed = replay(&text, &path);
+            let printed = replay(&text, &path, &mut levels);
             if write {
                 std::fs::write(&path, printed).unwrap();
             } else {
@@ -33,10 +41,16 @@ fn scripts_print_the_expected_output() {
         }
     }
     assert!(count >= 25, "{count} scripts");
+    for level in (0..=FeatureLevel::NEWEST.0).map(FeatureLevel) {
+        assert!(
+            levels.contains(&level),
+            "no transcript runs at feature level {level}: add one to `earlier_levels` for each rule that the next level changes"
+        );
+    }
 }
 
-/// Runs a script, and returns it with the output of its commands.
-fn replay(text: &str, path: &Path) -> String {
+/// Runs a script, and returns it with the output of its commands. Adds the feature levels at which they ran to `levels`.
+fn replay(text: &str, path: &Path, levels: &mut BTreeSet<FeatureLevel>) -> String {
     assert!(text.starts_with("# "), "{}: the first line must explain the purpose", path.display());
     let mut cluster = run::ScriptRunner::default();
     let mut printed = Vec::new();
@@ -50,11 +64,24 @@ fn replay(text: &str, path: &Path) -> String {
                 lines.extend(
                     cluster.run(command).unwrap_or_else(|why| panic!("{}: `{command}`: {why}", path.display())),
                 );
+                check_name(path, cluster.level());
+                levels.insert(cluster.level());
             }
         }
         printed.push(lines.join("\n"));
     }
     printed.join("\n\n") + "\n"
+}
+
+/// A reader must not take the rule of an earlier level for today's.
+fn check_name(path: &Path, level: FeatureLevel) {
+    if level == FeatureLevel::NEWEST {
+        return;
+    }
+    let name = path.file_name().unwrap().to_str().unwrap();
+    let is_named = name.contains("level_") && name.contains(&format!("_{level}_"));
+    let is_apart = path.parent().unwrap().ends_with("earlier_levels");
+    assert!(is_named && is_apart, "{}: move it to `earlier_levels/at_level_{level}_…`", path.display());
 }
 
 fn sorted_entries(path: &Path) -> Vec<PathBuf> {

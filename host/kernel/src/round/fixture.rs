@@ -5,7 +5,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use super::*;
 use crate::base::envelope::{PARTIAL_TYPE, pae};
 use crate::members::{Hot, Member, Profile, QueueState};
-use crate::{Ip, MemberNumber, NodeId, ProtocolVersion, Signature, State, Super, testing};
+use crate::{FeatureLevel, Ip, MemberNumber, NodeId, ProtocolVersion, Signature, State, Super, testing};
 
 pub(crate) fn key(seat: u8) -> SigningKey {
     SigningKey::from_bytes(&[seat + 1; 32])
@@ -57,11 +57,12 @@ pub(crate) fn profile(number: u32) -> Profile {
     }
 }
 
-/// A cluster that settled round 9 in term 1, with `seats` supers and `members` members in the queue. All members were
-/// up, and all supers pinged them.
+/// A cluster of the newest feature level that settled round 9 in term 1, with `seats` supers and `members` members in
+/// the queue. All members were up, and all supers pinged them.
 pub(crate) fn state(seats: u8, members: u8) -> State {
     let mut state = State::default();
     state.meta.cluster = testing::cluster_id();
+    state.meta.level = FeatureLevel::NEWEST;
     state.meta.seats = (0..seats).map(row).collect();
     state.meta.term = Term(1);
     state.meta.settled = RoundId(9);
@@ -109,6 +110,24 @@ pub(crate) fn partial_from(seat: u8, letters: &str) -> PartialReport {
         }
     }
     partial
+}
+
+/// Merges at the level of `state`. Also checks that the merges of earlier levels judge these pings in the same way, so
+/// that the tests of pings cover them too.
+pub(crate) fn merge_at_each_level(
+    state: &State,
+    open: &OpenRound,
+    queue: &[NodeId],
+    partials: &[PartialReport],
+) -> Report {
+    let report = merge::merge(state, open, queue, partials);
+    let mut earlier_state = state.clone();
+    for level in [FeatureLevel(0), FeatureLevel::SIX] {
+        earlier_state.meta.level = level;
+        let earlier = merge::merge(&earlier_state, open, queue, partials);
+        assert_eq!(earlier, Report { excuses: None, ..report.clone() }, "feature level {level}");
+    }
+    report
 }
 
 pub(crate) fn sign(partial: &PartialReport) -> SignedPartialReport {

@@ -1,4 +1,5 @@
-//! Compares dry runs and previews of settings with what then happens, along random histories at several feature levels.
+//! Compares dry runs and previews of settings with what then happens, along random histories. Most of them have the newest
+//! feature level.
 //!
 //! Warnings about timeouts, checks and the resources of policies are left out. They are estimates from the last round, and
 //! `apply` does not decide their outcome.
@@ -9,12 +10,13 @@ use super::random::CommandGenerator;
 use super::world::{SimulatedRound, World};
 use crate::base::random::Random;
 use crate::members::Hello;
+use crate::members::owner::OwnerAction;
 use crate::operator::preview::SettingEffect;
-use crate::points::payout::{Payout, PayoutPlan, PayoutRequest};
+use crate::points::payout::{CutOff, Payout, PayoutPlan, PayoutRequest};
 use crate::policies::decide::{FaultKind, Slot};
 use crate::{
-    AuthMethod, Command, FeatureLevel, Ip, Join, LogIndex, Operate, Operation, Outcome, Rejection, Reply, RoundId,
-    RowWrite, SettingChange, Settings, State,
+    AuthMethod, Command, Digest, FeatureLevel, Ip, Join, LogIndex, NodeId, Operate, Operation, Outcome, Points,
+    ProtocolVersion, Rejection, Reply, RoundId, RowWrite, SettingChange, Settings, State, testing,
 };
 
 const COMMANDS: u32 = 1_500;
@@ -35,7 +37,8 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
         ("points", compare_points),
     ];
     let mut case_counts: BTreeMap<&str, u32> = BTreeMap::new();
-    for (level, seed) in [0, 4, 5, 5].map(FeatureLevel).into_iter().zip(1..) {
+    let levels = [FeatureLevel(0), FeatureLevel::FIVE].into_iter().chain([FeatureLevel::NEWEST; 4]);
+    for (level, seed) in levels.zip(1..) {
         let settings = Settings { interval_ms: 3_600_000, forget_days: 5, ..Settings::default() };
         let mut world = World::create(settings, &["flat", "strikes:2,3,5,60"]);
         world.raise_level(level);
@@ -45,6 +48,9 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
             if let Command::Join(Join { ip: Ip::V6(bytes), .. }) = &mut command {
                 // Several network groups in one /48.
                 bytes[7] = random.below(3) as u8;
+            }
+            if world.state.has_level(FeatureLevel::SIX) && random.below(16) == 0 {
+                command = payout_command(&world, &mut random);
             }
             let before = world.state.clone();
             let outcome = world.apply_quickly(command.clone());
@@ -59,7 +65,46 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
         }
     }
     // The test is meaningful only if each case had an effect several times.
-    assert!(case_counts.len() == 13 && case_counts.values().all(|count| *count >= 3), "{case_counts:?}");
+    assert!(case_counts.len() == 16 && case_counts.values().all(|count| *count >= 3), "{case_counts:?}");
+}
+
+/// A command about payouts, or about the members that wait for one. The common generator has few of these, or none.
+fn payout_command(world: &World, random: &mut Random) -> Command {
+    let state = &world.state;
+    let members: Vec<NodeId> = state.members.iter().map(|(node, _)| *node).collect();
+    let operation = match random.below(6) {
+        0 if !members.is_empty() => {
+            let address = Some(format!("0x{}", (1 + random.below(3)).to_string().repeat(40)));
+            return world
+                .owner_request(members[random.index(members.len())], OwnerAction::SetPayoutAddress { address });
+        }
+        1 => {
+            let value = ["any", "ethereum"][random.index(2)].into();
+            Operation::ChangeSettings(vec![SettingChange { key: "payouts.addresses".into(), value }])
+        }
+        2 if !state.payouts.is_empty() => {
+            let payout = state.payouts.values().nth(random.index(state.payouts.len())).unwrap();
+            let rows = (0..).zip(world.stored_rows.payout_rows[&payout.number].iter().cloned());
+            Operation::ReturnPayout { name: payout.name.clone(), rows: rows.filter(|_| random.below(2) == 0).collect() }
+        }
+        3 => Operation::RemoveAbsentMembers { days: random.below(2) },
+        _ => Operation::ClosePayoutWith(Box::new(payout_request(state, random))),
+    };
+    testing::operate(operation, "", world.now_ms)
+}
+
+/// Terms with the digest of a preview, which is sometimes wrong, and often with a cut-off.
+fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
+    let mut request = PayoutRequest::new(&format!("with-{}", random.below(50)), random.below(30));
+    if random.below(2) == 0 {
+        let limits = state.members.values().map(|member| (member.profile.number, Points(random.below(100) as i64)));
+        request.until = Some(CutOff::new(state.meta.stamp_ms, state.payouts.len() as u32, limits));
+    }
+    request.digest = state.payout_digest(request.until.as_ref());
+    if random.below(5) == 0 {
+        request.digest = Some(Digest::of(b"another preview"));
+    }
+    request
 }
 
 /// Compares the dry run of a command with its outcome. Returns the name of the dry run; `None` if the command has none.
@@ -75,7 +120,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert_eq!(state.check_owner_request(request).err().as_ref(), refusal);
         return Some("owner's request");
     }
-    let Command::Operate(Operate { operation, reason, .. }) = command else { return None };
+    let Command::Operate(Operate { operation, reason, now_ms, .. }) = command else { return None };
     if state.check_reason(reason).is_err() {
         assert!(refusal.is_some());
         return None;
@@ -97,25 +142,55 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
     } else if let Operation::ClosePayout { name, minimum } = operation
         && state.has_level(operation.level())
     {
-        let plan = state.plan_payout(&PayoutRequest::new(name, *minimum));
-        assert_eq!(plan.as_ref().err(), refusal);
-        if let (Ok(PayoutPlan::New(planned, _) | PayoutPlan::Closed(planned)), Ok(Reply::Payout { payout, .. })) =
-            (plan, &outcome.reply)
-        {
-            assert_eq!(Payout { index: payout.index, time_ms: payout.time_ms, ..planned }, **payout);
-        }
+        compare_payout(state, &PayoutRequest::new(name, *minimum), outcome);
         Some("payout")
-    } else if let Operation::RemoveAbsentMembers { days } = operation {
-        // Time passes before the command applies, so more signed requests may have expired.
-        let is_removed = |node| outcome.writes.contains(&RowWrite::Profile(node, None));
-        assert!(state.absent_members(*days).all(is_removed));
-        Some("removal")
+    } else if let Operation::ClosePayoutWith(request) = operation {
+        compare_payout(state, request, outcome);
+        Some("payout with terms")
+    } else if let Operation::ReturnPayout { name, rows } = operation {
+        let plan = state.plan_return(name, rows);
+        assert_eq!(plan.as_ref().err(), refusal);
+        let share = plan.ok()?;
+        let lines: Vec<i64> = outcome
+            .writes
+            .iter()
+            .filter_map(|write| if let RowWrite::Line(line) = write { Some(line.points.0) } else { None })
+            .collect();
+        assert_eq!((share.members as usize, share.points.0), (lines.len(), lines.iter().sum()));
+        (share.members > 0).then_some("return")
+    } else if let Operation::RemoveAbsentMembers { days } = operation
+        && state.has_level(operation.level())
+    {
+        let removed: Vec<NodeId> = outcome
+            .writes
+            .iter()
+            .filter_map(|write| if let RowWrite::Profile(node, None) = write { Some(*node) } else { None })
+            .collect();
+        assert!(state.absent_members(*days).all(|node| removed.contains(&node)));
+        // Time passes before the command applies, so more signed requests may have expired. A dry run at that time must
+        // name every removal. Raising the level to 0 only advances the time.
+        let mut later = state.clone();
+        later.apply(LogIndex(state.meta.applied.0 + 1), &testing::raise_level(FeatureLevel(0), *now_ms)).reply.unwrap();
+        assert_eq!(later.absent_members(*days).collect::<Vec<_>>(), removed);
+        (!removed.is_empty()).then_some("removal")
     } else if let Operation::ChangeSettings(changes) = operation {
         assert_eq!(state.preview_settings(changes).err().as_ref(), refusal);
-        Some("settings")
+        let changes_form = changes.iter().any(|change| change.key == "payouts.addresses");
+        Some(if changes_form { "form of addresses" } else { "settings" })
     } else {
         None
     }
+}
+
+fn compare_payout(state: &State, request: &PayoutRequest, outcome: &Outcome) {
+    let plan = state.plan_payout(request);
+    assert_eq!(plan.as_ref().err(), outcome.reply.as_ref().err());
+    let Ok(plan) = plan else { return };
+    let Ok(Reply::Payout { payout, is_new }) = &outcome.reply else { panic!("{:?}", outcome.reply) };
+    assert_eq!(matches!(plan, PayoutPlan::New(..)), *is_new);
+    let (PayoutPlan::New(planned, _) | PayoutPlan::Closed(planned)) = plan;
+    // The summary has the digest of the rows.
+    assert_eq!(Payout { index: payout.index, time_ms: payout.time_ms, ..planned }, **payout);
 }
 
 fn compare_forgotten(world: &World, random: &mut Random) -> u64 {
@@ -148,6 +223,13 @@ fn compare_versions(world: &World, _: &mut Random) -> u64 {
     }
     let first = changed.state.meta.settled.next();
     assert!(effect.members == 0 || effect.text.contains(&format!("from round {first} on")), "{effect:?} {first}");
+    let mut unchanged = copy(world);
+    let present = world.state.members.iter().filter(|(_, member)| !member.hot.queue_state.is_out());
+    let excluded = present.filter(|(node, member)| {
+        let version = member.profile.version;
+        is_outdated(&mut changed, **node, version) && !is_outdated(&mut unchanged, **node, version)
+    });
+    assert_eq!(effect.members as usize, excluded.count(), "{effect:?}");
     effect.members
 }
 
@@ -219,6 +301,12 @@ fn settle(world: &mut World) -> Outcome {
     let outcome = apply(world, &Command::Settle(Box::new(settle)));
     assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
     outcome
+}
+
+/// Whether a hello with this version is refused because of it.
+fn is_outdated(world: &mut World, node: NodeId, version: ProtocolVersion) -> bool {
+    let join = Join { version, ..testing::join(node, "member", world.now_ms) };
+    matches!(apply(world, &Command::Join(join)).reply, Err(Rejection::OutdatedVersion { .. }))
 }
 
 /// Whether a new key from this address is rejected at capacity.

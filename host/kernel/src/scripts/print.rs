@@ -1,9 +1,12 @@
 //! Formats outcomes and state as text for scripts.
 
 use super::world::{World, name};
+use crate::checks::pool::PoolEntry;
 use crate::policies::decide::Slot;
 use crate::records::order::OrderResult;
+use crate::round::blame::Excuse;
 use crate::round::cause;
+use crate::round::facts::RoundFacts;
 use crate::{ClusterEvent, Digest, MoveCause, NodeId, Outcome, Rejection, Reply, RoundId, RoundRecord, State};
 
 /// The lines of an outcome. `short`: without the summary of a settled round.
@@ -177,6 +180,22 @@ pub(crate) fn member(state: &State, node: &NodeId) -> String {
         text += &format!(" ({})", member.profile.reason);
     }
     text
+}
+
+/// What was seen of a member, the word that people read, and the excuse.
+pub(super) fn facts(facts: &RoundFacts) -> String {
+    let excuse = match facts.excuse {
+        None => "no excuse".into(),
+        Some(Excuse { kind, until: None }) => format!("excuse {kind}"),
+        Some(Excuse { kind, until: Some(until) }) => format!("excuse {kind} until {until}"),
+    };
+    format!("{}, shown as {}, {excuse}", facts.observation, facts.condition)
+}
+
+/// The members in the pool.
+pub(super) fn pool(state: &State) -> String {
+    let describe = |entry: &PoolEntry<'_>| format!("{}{}", name(*entry.node), if entry.is_old { " (old)" } else { "" });
+    format!("pool [{}]", state.pool().iter().map(describe).collect::<Vec<_>>().join(", "))
 }
 
 fn names(nodes: &[NodeId]) -> String {

@@ -1,13 +1,18 @@
 //! The commands of scripts.
 //!
-//! Every script begins with `cluster [POLICY..] [setting=value..]`, which creates a cluster. POLICY is the name of a
-//! native policy, see [`NativePolicy`]. `A` and `B` are names of members; `N01..N20` stands for twenty of them.
+//! Every script begins with `cluster [POLICY..] [setting=value..] [level=N]`, which creates a cluster. It has the newest
+//! feature level unless it names another. POLICY is the name of a native policy, see [`NativePolicy`].
+//! `A` and `B` are names of members; `N01..N20` stands for twenty of them.
 //!
 //! - Members: `members A B` adds members to the queue and settles the round in which they join,
 //!   `join A B [ip=..] [version=..]`, `leave A`, `outdated A version=..`.
 //! - Rounds: `round [down=A,B] [unknown=..] [suspect=CAUSE] [ban=FAULT] [reward=FAULT]`, `rounds N ..` (N of them,
 //!   printed without their summaries), `stale ERROR` (a settlement that must be rejected), `wait MS`, `level N` (raises
 //!   the feature level), `leader A` (starts a new term with this leader).
+//! - Checks: `services A B` activates a check and adds members with services. `report LETTERS [times=N] [restarted]`
+//!   settles rounds through the real merge. The super's partial report has one [letter](crate::checks::tests::checked)
+//!   for each member of the queue, or `r` for a refused connection. `report ages=5,31,refused` gives the ages of mirrors
+//!   in seconds instead, of which 30 is the limit.
 //! - Points: `claim A AMOUNT|all seq=N [to=B] [expires=MS]`, `earn A N` (pays points to A),
 //!   `transfer A AMOUNT seq=N to=B [expires=MS]`.
 //! - Owners: `address A [ADDRESS]` (sets or clears the payout address), `retire A`.
@@ -22,8 +27,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::print;
 use super::world::{START_MS, SimulatedRound, World, name, node, policy};
+use super::{checked_rounds, print};
 use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
@@ -43,13 +48,17 @@ pub(crate) struct ScriptRunner {
 }
 
 /// The words of a command: plain words, and named values (`name=value`).
-struct Words<'a> {
+pub(super) struct Words<'a> {
     plain: Vec<&'a str>,
     named: BTreeMap<&'a str, &'a str>,
 }
 
 impl<'a> Words<'a> {
-    fn plain(&self, at: usize) -> Result<&'a str, String> {
+    pub(super) fn has(&self, word: &str) -> bool {
+        self.plain.contains(&word)
+    }
+
+    pub(super) fn plain(&self, at: usize) -> Result<&'a str, String> {
         self.plain.get(at).copied().ok_or_else(|| format!("word {} is missing", at + 1))
     }
 
@@ -57,7 +66,7 @@ impl<'a> Words<'a> {
         self.plain(at)?.parse().map_err(|_| "expected a number".to_string())
     }
 
-    fn named<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>, String> {
+    pub(super) fn named<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>, String> {
         self.named.get(key).map(|text| text.parse().map_err(|_| format!("cannot read {key}"))).transpose()
     }
 
@@ -84,6 +93,10 @@ fn expand_names(text: &str) -> Vec<String> {
 }
 
 impl ScriptRunner {
+    pub(crate) fn level(&self) -> FeatureLevel {
+        self.world.state.meta.level
+    }
+
     /// Runs a command and returns its output.
     pub(crate) fn run(&mut self, line: &str) -> Result<Vec<String>, String> {
         if let Some(keyed) = line.strip_prefix("once ") {
@@ -115,6 +128,11 @@ impl ScriptRunner {
             }
             "round" => self.rounds(1, &words, false),
             "rounds" => self.rounds(words.number(0)?, &words, true),
+            "services" => {
+                checked_rounds::add_services(&mut self.world, &words.plain);
+                Ok(Vec::new())
+            }
+            "report" => checked_rounds::report(&mut self.world, &words),
             "stale" => self.stale(&words),
             "unready" => {
                 let (policy, why) = (policy(words.plain(0)?), words.plain(1)?.to_string());
@@ -268,10 +286,11 @@ impl ScriptRunner {
 
     fn cluster(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
         let mut settings = Settings::default();
-        for (key, value) in &words.named {
+        for (key, value) in words.named.iter().filter(|(key, _)| **key != "level") {
             settings.set_unchecked(key, value).map_err(|why| format!("{key}: {why}"))?;
         }
         self.world = World::create(settings, &words.plain);
+        self.world.raise_level(words.named("level")?.map_or(FeatureLevel::NEWEST, FeatureLevel));
         Ok(Vec::new())
     }
 

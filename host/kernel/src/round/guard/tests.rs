@@ -2,8 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::policies::decide::presence;
-use crate::round::fixture::{OPEN, node, partial_from, state};
-use crate::round::merge::merge;
+use crate::round::fixture::{OPEN, merge_at_each_level, node, partial_from, state};
 use crate::round::{Indexed, PartialReport};
 
 /// The guard's result for a round with these reports and lags, one per seat.
@@ -14,7 +13,7 @@ fn evaluate_round(state: &State, letters: &[String], lags_ms: &[u64]) -> GuardRe
         .enumerate()
         .map(|(seat, (letters, lag_ms))| PartialReport { lag_ms: *lag_ms, ..partial_from(seat as u8, letters) })
         .collect();
-    merge(state, &OPEN, &state.queue, &partials).guard_result
+    merge_at_each_level(state, &OPEN, &state.queue, &partials).guard_result
 }
 
 fn single_report(up: usize, down: usize) -> Vec<String> {
@@ -57,8 +56,9 @@ fn unconfirmed_silence_is_suspect_until_the_loss_is_accepted() {
         facts: facts.iter().map(|at| Indexed { index: *at, value: fact::UNCONFIRMED }).collect(),
         ..partial_from(seat, letters)
     };
-    let causes =
-        |state: &State, partials: &[PartialReport]| merge(state, &OPEN, &state.queue, partials).guard_result.causes;
+    let causes = |state: &State, partials: &[PartialReport]| {
+        merge_at_each_level(state, &OPEN, &state.queue, partials).guard_result.causes
+    };
     let first = silent(0, "mmssssssss", &[0, 1]);
     assert_eq!(causes(&state, &[first.clone(), silent(1, "mmssssssss", &[0, 1])]), cause::CUT_OFF);
     assert_eq!(causes(&state, &[first.clone(), partial_from(1, "mmssssssss")]), 0, "another super's network worked");
@@ -156,7 +156,7 @@ proptest! {
         let partials: Vec<PartialReport> = letters.iter().zip(&lags).enumerate()
             .map(|(seat, (letters, lag_ms))| PartialReport { lag_ms: *lag_ms, ..partial_from(seat as u8, letters) })
             .collect();
-        let report = merge(&state, &OPEN, &state.queue, &partials);
+        let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
         let unevaluated = Report { guard_result: GuardResult::default(), ..report.clone() };
         prop_assert_eq!(evaluate(&unevaluated, &state), report.guard_result, "an existing result is ignored");
 

@@ -7,14 +7,16 @@ use crate::Signature;
 use crate::base::limits::SEATS;
 use crate::members::{Absence, QueueState};
 use crate::round::Presence;
-use crate::round::fixture::{OPEN, node, partial, partial_from, presence_letters, requeue, row, sign, state};
+use crate::round::fixture::{
+    OPEN, merge_at_each_level, node, partial, partial_from, presence_letters, requeue, row, sign, state,
+};
 use crate::round::grace::reconnect_rounds;
 use crate::{Settings, Standing};
 
 fn merged(state: &State, letters: &[&str]) -> Report {
     let partials: Vec<PartialReport> =
         letters.iter().enumerate().map(|(seat, letters)| partial_from(seat as u8, letters)).collect();
-    merge(state, &OPEN, &state.queue, &partials)
+    merge_at_each_level(state, &OPEN, &state.queue, &partials)
 }
 
 #[test]
@@ -49,10 +51,10 @@ fn a_goodbye_excuses_the_rounds_that_were_open_when_the_member_came_back() {
 
 #[test]
 fn a_missing_report_counts_as_no_observation() {
-    let report = merge(&state(2, 2), &OPEN, &state(2, 2).queue, &[partial_from(0, "s-")]);
+    let report = merge_at_each_level(&state(2, 2), &OPEN, &state(2, 2).queue, &[partial_from(0, "s-")]);
     assert_eq!(presence_letters(&report), "u?", "the member may be reconnecting from the failed super");
     assert_eq!((report.seats[1].reported, report.seats[1].grace_until), (false, RoundId(13)));
-    let none = merge(&state(1, 2), &OPEN, &state(1, 2).queue, &[]);
+    let none = merge_at_each_level(&state(1, 2), &OPEN, &state(1, 2).queue, &[]);
     assert_eq!((presence_letters(&none).as_str(), none.facts[0]), ("??", 0));
 }
 
@@ -60,7 +62,7 @@ fn a_missing_report_counts_as_no_observation() {
 fn a_super_that_was_not_open_all_round_reports_no_absence() {
     let state = state(1, 2);
     let closed = PartialReport { open_all_round: false, ..partial_from(0, "m-") };
-    assert_eq!(presence_letters(&merge(&state, &OPEN, &state.queue, &[closed])), "d?");
+    assert_eq!(presence_letters(&merge_at_each_level(&state, &OPEN, &state.queue, &[closed])), "d?");
 }
 
 #[test]
@@ -174,7 +176,7 @@ fn columns_follow_the_current_queue() {
         vec![Indexed { index: 1, value: fact::LATE }, Indexed { index: 2, value: fact::LATE | fact::ABSENT }];
     observed.addresses = vec![Indexed { index: 3, value: "x".into() }];
     observed.return_requests.set(2);
-    let report = merge(&current, &OPEN, &walked, &[observed]);
+    let report = merge_at_each_level(&current, &OPEN, &walked, &[observed]);
     assert_eq!(presence_letters(&report), "udu?");
     assert_eq!(report.seats[0].rtt, [10, 30, 40, 0]);
     assert_eq!((report.rtt_us(2), report.rtt_us(3)), (40, 0));
@@ -195,7 +197,7 @@ fn data_and_address_are_those_of_the_lowest_seat_that_saw_the_member() {
         partial.addresses = vec![Indexed { index: 0, value: address.into() }];
     }
     partials.reverse();
-    let report = merge(&state, &OPEN, &state.queue, &partials);
+    let report = merge_at_each_level(&state, &OPEN, &state.queue, &partials);
     assert_eq!((report.data[0], report.addresses[0].value.as_str()), (2, "b"));
 }
 
@@ -367,7 +369,7 @@ proptest! {
                 PartialReport { open_all_round: open[usize::from(seat)], ..partial }
             })
             .collect();
-        let report = merge(&state, &OPEN, &walked, &partials);
+        let report = merge_at_each_level(&state, &OPEN, &walked, &partials);
         prop_assert!(report.is_well_formed(state.queue.len()));
         let (mut missing, mut pinged_twice, mut disputed) = (0, 0, 0);
         for (at, node) in state.queue.iter().enumerate() {
