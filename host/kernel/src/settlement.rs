@@ -5,4 +5,5 @@ pub mod exceptions;
 pub mod grounds;
 pub mod guardrails;
 pub mod judge;
+mod pay;
 pub mod settle;

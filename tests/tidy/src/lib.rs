@@ -1,6 +1,9 @@
-//! Checks this repository: `rules.rs` its crates and their code, and `texts.rs` its pages and comments.
+//! Checks this repository: `rules.rs` its crates and their code, `plain_code.rs` the style of the kernel's hardest
+//! rules, and `texts.rs` its pages and comments.
 #![forbid(unsafe_code)]
 
+#[cfg(test)]
+mod plain_code;
 #[cfg(test)]
 mod rules;
 #[cfg(test)]

@@ -72,7 +72,10 @@ impl Request {
             return Some(format!("reply-bytes is above {REPLY_BYTES}"));
         }
         if !transport.is_http() {
-            return (texts > 0).then(|| "only HTTP and HTTPS have a method, a path and headers".into());
+            if texts > 0 {
+                return Some("only HTTP and HTTPS have a method, a path and headers".into());
+            }
+            return None;
         }
         if !["GET", "HEAD", "POST"].contains(&self.method.as_str()) {
             return Some("the method must be GET, HEAD or POST".into());

@@ -91,7 +91,8 @@ impl Filter {
     /// The verdict for the check. A refused address is not the member's failure, because a load balancer before the super
     /// can make every source address private.
     pub fn permit(&self, address: SocketAddr) -> Result<SocketAddr, Verdict> {
-        let (ip, port) = (address.ip().to_canonical(), address.port());
+        let ip = address.ip().to_canonical();
+        let port = address.port();
         let is_special = ip.is_ipv6() && !GLOBAL_V6.contains(ip)
             || SPECIAL.iter().any(|network| network.contains(ip))
             || self.own.iter().any(|own| own.to_canonical() == ip);

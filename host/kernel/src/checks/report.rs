@@ -95,7 +95,8 @@ impl CheckColumns {
     /// The same columns for another queue of `len` members. `source` maps a position in that queue to one in these.
     fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
         let mut columns = Self::unchecked(len);
-        for (at, from) in (0..len).filter_map(|at| Some((at, source(at)?))) {
+        for at in 0..len {
+            let Some(from) = source(at) else { continue };
             if let Some(result) = self.get(from) {
                 columns.set(at, result);
             }
@@ -198,7 +199,10 @@ impl CheckReport {
         partials: &[&PartialReport],
         to_base: impl Fn(usize) -> Option<usize>,
     ) -> Option<Self> {
-        let mode = Some(state.check_mode()).filter(|mode| *mode != CheckMode::Off)?;
+        let mode = state.check_mode();
+        if mode == CheckMode::Off {
+            return None;
+        }
         let len = state.queue.len();
         let policy = state.slot(Slot::Check).row.active;
         let mut report = Self {
@@ -211,7 +215,8 @@ impl CheckReport {
             excused: Bits::zeros(len),
             level: if state.has_level(FeatureLevel::SEVEN) { state.meta.level } else { FeatureLevel(0) },
         };
-        for (seat, checks) in partials.iter().filter_map(|partial| Some((partial.seat, partial.checks.as_ref()?))) {
+        for partial in partials {
+            let Some(checks) = &partial.checks else { continue };
             let is_current = Some(checks.policy) == policy;
             let mut columns = checks.columns.select(len, &to_base);
             if !is_current {
@@ -227,11 +232,15 @@ impl CheckReport {
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
             let has_passed = |at| columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Passed);
-            (0..len).filter(|at| has_passed(*at) && is_published(*at)).for_each(|at| report.confirmed.set(at));
-            if let Some(fault) = checks.fault.as_ref().filter(|_| is_current) {
+            for at in 0..len {
+                if has_passed(at) && is_published(at) {
+                    report.confirmed.set(at);
+                }
+            }
+            if is_current && let Some(fault) = &checks.fault {
                 report.fault.get_or_insert_with(|| Fault::new(fault.kind, &fault.message));
             }
-            report.seats.push((seat, columns));
+            report.seats.push((partial.seat, columns));
         }
         if report.fault.is_some() && !report.is_mostly_faults() {
             report.fault = None;
@@ -322,11 +331,19 @@ impl CheckReport {
 
     /// The same report for another queue of `len` members. `source` maps a position in that queue to one in this report.
     pub fn select(&self, len: usize, source: impl Fn(usize) -> Option<usize>) -> Self {
-        let [confirmed, excused] = [&self.confirmed, &self.excused].map(|bits| {
+        let select_bits = |bits: &Bits| {
             let mut selected = Bits::zeros(len);
-            (0..len).filter(|at| source(*at).is_some_and(|at| bits.get(at))).for_each(|at| selected.set(at));
+            for at in 0..len {
+                if let Some(from) = source(at)
+                    && bits.get(from)
+                {
+                    selected.set(at);
+                }
+            }
             selected
-        });
+        };
+        let confirmed = select_bits(&self.confirmed);
+        let excused = select_bits(&self.excused);
         let seats = self.seats.iter().map(|(seat, columns)| (*seat, columns.select(len, &source))).collect();
         Self { seats, confirmed, excused, fault: self.fault.clone(), ..*self }
     }

@@ -112,7 +112,8 @@ fn duration(us: i128) -> String {
         (1_000, 1_000, "ms"),
         (1, 1, "µs"),
     ];
-    let (sign, us) = (if us < 0 { "-" } else { "" }, us.unsigned_abs());
+    let sign = if us < 0 { "-" } else { "" };
+    let us = us.unsigned_abs();
     let Some((_, size, unit)) = UNITS.into_iter().find(|(from, ..)| us >= *from) else { return "0 s".into() };
     // A hundredth of the unit is ignored, so that three days and a few seconds are three days.
     match (us - size / 100).saturating_mul(10).div_ceil(size) {

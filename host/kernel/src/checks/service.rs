@@ -145,7 +145,10 @@ impl Endpoint {
     /// Reads `HOST:PORT` or `HOST:PORT/PATH`. `name` is that of the [`Service`], and may be empty.
     pub fn parse(text: &str, name: &str) -> Result<Self, ServiceError> {
         let (address, path) = text.split_once('/').unwrap_or((text, ""));
-        let (host, port) = address.rsplit_once(':').filter(|_| !text.contains("://")).ok_or(ServiceError::Endpoint)?;
+        if text.contains("://") {
+            return Err(ServiceError::Endpoint);
+        }
+        let (host, port) = address.rsplit_once(':').ok_or(ServiceError::Endpoint)?;
         let port = port.parse().map_err(|_| ServiceError::Port)?;
         let host = match address.parse::<SocketAddr>() {
             Ok(address) => Host::Ip(address.ip().into()),
@@ -313,7 +316,10 @@ impl State {
         let has_it =
             |member: &Member| member.profile.approved_endpoint().is_some_and(|own| own.shares_address(endpoint));
         let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
-        holder.map_or(Ok(()), |(other, _)| Err(Rejection::EndpointTaken { node: *other }))
+        if let Some((other, _)) = holder {
+            return Err(Rejection::EndpointTaken { node: *other });
+        }
+        Ok(())
     }
 
     /// Approves an endpoint for a member, or withdraws the approval.
@@ -324,7 +330,9 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        endpoint.map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
+        if let Some(endpoint) = endpoint {
+            self.check_endpoint(node, endpoint)?;
+        }
         let settled = self.meta.settled;
         let no_member = self.no_member(node);
         let member = self.members.get_mut(node).ok_or(no_member)?;

@@ -24,7 +24,7 @@ impl State {
         let failed = record.members.iter().zip(&report.facts).filter(|(_, facts)| *facts & fact::FAILED_CHECK != 0);
         let mut failed: Vec<_> = failed.map(|(number, _)| *number).collect();
         failed.sort_unstable();
-        record.failed_checks = Some(failed).filter(|failed| !failed.is_empty());
+        record.failed_checks = if failed.is_empty() { None } else { Some(failed) };
         record.slots.push(SlotRecord {
             slot: Slot::Check,
             policy: checks.policy,
@@ -61,11 +61,12 @@ impl State {
             findings.push(if member.keeps_place() { finding } else { Finding::Gone });
         }
         let usual_times = evidence.usual_times();
-        self.meta.usual_times = Some(usual_times).filter(|times| !times.is_empty());
+        self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
         self.renew_pool(&findings, record, Outage::of(report, &self.meta).is_some(), fx);
 
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
-        for (at, ((node, member), failure)) in queued.zip(failures).enumerate() {
+        for (at, (node, member)) in queued.enumerate() {
+            let failure = failures.get(at).copied().flatten();
             let Some(data) = member.profile.service.as_deref() else { continue };
             let mut patience_used = data.patience_used;
             if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
@@ -79,7 +80,7 @@ impl State {
                     patience_used = 0;
                 }
             }
-            if (data.failure, data.patience_used) != (failure, patience_used)
+            if (data.failure != failure || data.patience_used != patience_used)
                 && let Some(data) = &mut member.profile.service
             {
                 data.failure = failure;
@@ -124,7 +125,7 @@ impl State {
         }
         let mut usual_times = self.meta.usual_times.take().unwrap_or_default();
         usual_times.retain(|usual| !usual.seat.is_in(seats));
-        self.meta.usual_times = Some(usual_times).filter(|times| !times.is_empty());
+        self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
     }
 
     /// Forgets all results when checks are turned off, so that old results never return to the pool.

@@ -42,17 +42,21 @@ struct KnownService {
 
 impl Targets {
     pub fn of(state: &State, queue: &[NodeId]) -> Self {
-        let (mut services, mut claims) = (Vec::with_capacity(queue.len()), Vec::new());
-        for (position, member) in queue.iter().map(|node| state.members.get(node)).enumerate() {
-            let service = member.and_then(|member| Some((member, member.profile.endpoint()?)));
-            services.push(service.map(|(member, endpoint)| {
+        let mut services = Vec::with_capacity(queue.len());
+        let mut claims = Vec::new();
+        for (position, node) in queue.iter().enumerate() {
+            if let Some(member) = state.members.get(node)
+                && let Some(endpoint) = member.profile.endpoint()
+            {
                 claims.push((rank(member), position));
-                KnownService {
+                services.push(Some(KnownService {
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
                     is_listed: member.profile.listing().is_some(),
-                }
-            }));
+                }));
+            } else {
+                services.push(None);
+            }
         }
         claims.sort_unstable();
         let mut holders = BTreeMap::new();
@@ -61,7 +65,7 @@ impl Targets {
                 holders.entry((endpoint.host.clone(), endpoint.service.port)).or_insert(position);
             }
         }
-        let tried = state.has_level(FeatureLevel::SIX).then(|| alloc::vec![None; queue.len()]);
+        let tried = if state.has_level(FeatureLevel::SIX) { Some(alloc::vec![None; queue.len()]) } else { None };
         Self { services, holders, tried }
     }
 
@@ -74,23 +78,33 @@ impl Targets {
     /// The addresses for these results. If there are too many, those come first that bring a member into the pool.
     pub(super) fn tried_addresses(&self, results: &CheckColumns) -> Option<Vec<Indexed<Ip>>> {
         let priority = |at: usize, ip: Ip| {
-            let (service, verdict) = (self.services.get(at)?.as_ref()?, results.get(at)?.verdict);
+            let service = self.services.get(at)?.as_ref()?;
+            let verdict = results.get(at)?.verdict;
             let is_about_address = [HostReason::AddressNotAllowed.code(), HostReason::NoRoute.code()];
             match verdict.outcome {
                 CheckOutcome::Passed if service.is_approved || service.endpoint.host == Host::Ip(ip) => None,
                 CheckOutcome::Passed if !service.is_listed => Some(0_u8),
                 CheckOutcome::Failed => Some(1),
                 CheckOutcome::Passed => Some(2),
-                CheckOutcome::Unknown => is_about_address.contains(&verdict.reason).then_some(3),
+                CheckOutcome::Unknown if is_about_address.contains(&verdict.reason) => Some(3),
+                CheckOutcome::Unknown => None,
             }
         };
-        let tried = self.tried.as_deref()?.iter().enumerate();
-        let mut found: Vec<_> = tried.filter_map(|(at, ip)| Some((priority(at, (*ip)?)?, at as u32, (*ip)?))).collect();
+        let mut found = Vec::new();
+        for (at, tried) in self.tried.as_deref()?.iter().enumerate() {
+            if let Some(ip) = *tried
+                && let Some(priority) = priority(at, ip)
+            {
+                found.push((priority, at as u32, ip));
+            }
+        }
+        if found.is_empty() {
+            return None;
+        }
         found.sort_unstable();
         found.truncate(REPORT_ADDRESSES);
         found.sort_unstable_by_key(|(_, index, _)| *index);
-        let addresses: Vec<_> = found.into_iter().map(|(_, index, value)| Indexed { index, value }).collect();
-        Some(addresses).filter(|addresses| !addresses.is_empty())
+        Some(found.into_iter().map(|(_, index, value)| Indexed { index, value }).collect())
     }
 
     /// The target for the member at a position of the queue, whose connection comes from `source`.

@@ -54,13 +54,19 @@ pub struct CheckPlan {
 impl State {
     /// The plan for a round that is not settled yet; `None` if checks are off or the slot has no component in that round.
     pub fn check_plan(&self, round: RoundId) -> Option<CheckPlan> {
-        let (meta, slot) = (&self.meta, &self.slot(Slot::Check).row);
-        let next = meta.settings_next.as_ref().filter(|(from, _)| *from <= round);
-        let settings = next.map_or(&meta.settings, |(_, settings)| settings);
+        let meta = &self.meta;
+        let slot = &self.slot(Slot::Check).row;
+        let settings = match &meta.settings_next {
+            Some((from, next)) if *from <= round => next,
+            Some(_) | None => &meta.settings,
+        };
         if settings.check_mode() == CheckMode::Off {
             return None;
         }
-        let policy = slot.scheduled.filter(|next| next.round <= round).map_or(slot.active, |next| next.policy)?;
+        let policy = match slot.scheduled {
+            Some(next) if next.round <= round => next.policy?,
+            Some(_) | None => slot.active?,
+        };
         let row = self.policies.get(&policy)?;
         // The walk of the pings uses the active interval, and the checks must end with it.
         let interval_ms = meta.settings.interval_ms.min(settings.interval_ms);
@@ -180,7 +186,9 @@ impl CheckWalk {
             self.delays.push(self.due_us..now_us);
         }
         let mut due = Vec::new();
-        while let Some((_, position)) = self.schedule.get(self.next).filter(|(at_us, _)| *at_us <= now_us) {
+        while let Some((at_us, position)) = self.schedule.get(self.next)
+            && *at_us <= now_us
+        {
             if let Some(began_us) = self.began_us.get_mut(*position as usize) {
                 *began_us = Some(now_us);
             }
@@ -188,7 +196,10 @@ impl CheckWalk {
             self.next += 1;
         }
         self.running += due.len();
-        let next_us = self.schedule.get(self.next).map_or(self.end_us, |(at_us, _)| *at_us);
+        let next_us = match self.schedule.get(self.next) {
+            Some((at_us, _)) => *at_us,
+            None => self.end_us,
+        };
         // While an exchange may be open, frequent ticks are due. If one is late, this super was delayed.
         let regular_us = now_us.saturating_add((self.plan.timeout_us / 8).max(1));
         self.due_us = if self.running > 0 { next_us.min(regular_us) } else { next_us };
@@ -267,7 +278,7 @@ impl CheckWalk {
         let never_begun = late.into_iter().chain(self.upcoming()).map(|check| (check.position, check.node));
         for (position, node) in never_begun.collect::<Vec<_>>() {
             if let Some(began_us) = self.began_us.get_mut(position as usize) {
-                *began_us = is_connected(&node).then_some(now_us);
+                *began_us = if is_connected(&node) { Some(now_us) } else { None };
             }
         }
         let delay_us = |exchange: &Range<u64>| {

@@ -37,9 +37,12 @@ impl Draw {
         let (words, _) = bytes.as_chunks::<8>();
         let mut words = words.iter().map(|word| u64::from_le_bytes(*word));
         let mut word = || words.next().unwrap_or_default();
-        let (order, nonces, last) = (word(), [word(), word()], word());
+        let order = word();
+        let nonces = [word(), word()];
+        let last = word();
         let chance = ((last & 0xffff_ffff) * 10_000) >> 32;
-        Self { order, nonces, second: (chance < second_ping_bp).then_some((last >> 32) as u32) }
+        let second = if chance < second_ping_bp { Some((last >> 32) as u32) } else { None };
+        Self { order, nonces, second }
     }
 }
 

@@ -90,13 +90,18 @@ pub fn seat_report(
     let mut seat = SeatReport {
         seat: row.seat,
         reported: partial.is_some(),
-        lag_ms: partial.map_or(0, |partial| partial.lag_ms),
-        open_since_ms: partial.map_or(row.open_since_ms, |partial| partial.open_since_ms),
-        refused: partial.map_or(0, |partial| partial.refused),
+        lag_ms: 0,
+        open_since_ms: row.open_since_ms,
+        refused: 0,
         grace_until: row.grace_until,
         load_rounds: 0,
         rtt: Vec::new(),
     };
+    if let Some(partial) = partial {
+        seat.lag_ms = partial.lag_ms;
+        seat.open_since_ms = partial.open_since_ms;
+        seat.refused = partial.refused;
+    }
     let until = round.plus(grace_rounds);
     let started = seat.open_since_ms != row.open_since_ms;
     let failed = !seat.reported && row.reported;

@@ -61,7 +61,7 @@ impl MergeInput {
             |seat: Seat| self.partials.iter().find(|partial| partial.seat == seat).map(|partial| partial.level);
         // A seat without a report has level 0 here, because its release is unknown.
         let lowest = state.meta.seats.iter().map(|row| level_of(row.seat).unwrap_or_default()).min()?;
-        (lowest > state.meta.level).then_some(lowest)
+        if lowest > state.meta.level { Some(lowest) } else { None }
     }
 }
 

@@ -119,7 +119,7 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
         list.is_sorted_by(|a, b| a.index < b.index) && list.last().is_none_or(|last| (last.index as usize) < len)
     }
     let addresses = &partial.addresses;
-    [
+    let columns = [
         ("pinged", partial.pinged.is_well_formed(len)),
         ("answered", partial.answered.is_well_formed(len) && partial.answered.is_subset(&partial.pinged)),
         ("void", partial.void.is_well_formed(len) && partial.void.is_disjoint(&partial.pinged)),
@@ -129,10 +129,13 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
         ("checks", partial.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))),
         ("data", fits(&partial.data, len)),
         ("addresses", fits(addresses, len) && addresses.iter().all(|a| is_printable(&a.value, PONG_ADDRESS_CHARS))),
-    ]
-    .into_iter()
-    .find(|(_, fits)| !fits)
-    .map_or(Ok(()), |(what, _)| Err(PartialError::Length { what }))
+    ];
+    for (what, is_valid) in columns {
+        if !is_valid {
+            return Err(PartialError::Length { what });
+        }
+    }
+    Ok(())
 }
 
 /// Merges the partial reports of the round `open`, and adds the guard's result. `queue` is the queue after the
@@ -189,8 +192,12 @@ pub fn merge_without(
     };
     let unconfirmed = unconfirmed_seats(&partials, &positions);
     let mut all_pings = Vec::with_capacity(len);
-    for (at, ((_, member), unconfirmed)) in state.queued().zip(unconfirmed).enumerate() {
-        let pings = positions.to_base(at).map_or(Pings::default(), |position| Pings::of(&partials, position));
+    for (at, (_, member)) in state.queued().enumerate() {
+        let unconfirmed = unconfirmed.get(at).copied().unwrap_or_default();
+        let pings = match positions.to_base(at) {
+            Some(position) => Pings::of(&partials, position),
+            None => Pings::default(),
+        };
         let mut facts = pings.facts();
         let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
         if silent != 0 && silent & !unconfirmed == 0 {
@@ -212,8 +219,11 @@ pub fn merge_without(
     note_failed_checks(&mut report);
     let evidence = report.enforced_checks().map(|checks| Evidence::gather(state, checks));
     let round = Circumstances { state, report: &report, base: open.base, grace, evidence, without };
-    let members = state.queued().zip(all_pings).enumerate();
-    let blames: Vec<_> = members.map(|(at, ((_, member), pings))| blame(&round, at, member, pings)).collect();
+    let mut blames = Vec::with_capacity(len);
+    for (at, (_, member)) in state.queued().enumerate() {
+        let pings = all_pings.get(at).copied().unwrap_or_default();
+        blames.push(blame(&round, at, member, pings));
+    }
     report.presence = blames.iter().map(|blame| blame.presence.code()).collect();
     for (at, blame) in blames.into_iter().enumerate() {
         if let Some(excuse) = blame.excuse {
@@ -313,14 +323,17 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
         answered.get(at).is_some_and(|seats| seats.trailing_zeros() == bit.trailing_zeros())
     };
     for Indexed { index: at, value } in &partial.data {
-        if let Some(at) = positions.to_current(*at).filter(|at| is_lowest(&report.answered, *at))
+        if let Some(at) = positions.to_current(*at)
+            && is_lowest(&report.answered, at)
             && let Some(data) = report.data.get_mut(at)
         {
             *data = *value;
         }
     }
     for Indexed { index: at, value } in &partial.addresses {
-        if let Some(at) = positions.to_current(*at).filter(|at| is_lowest(&report.answered, *at)) {
+        if let Some(at) = positions.to_current(*at)
+            && is_lowest(&report.answered, at)
+        {
             report.addresses.push(Indexed { index: at as u32, value: value.clone() });
         }
     }
@@ -334,13 +347,11 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
 /// Maps positions between two queues. Both are in ascending order of key.
 struct PositionMap {
     /// The position in the base queue for each position in the current one; empty if both queues are the same.
-    base: Vec<u32>,
+    base: Vec<Option<u32>>,
     /// The inverse of `base`.
-    current: Vec<u32>,
+    current: Vec<Option<u32>>,
     len: usize,
 }
-
-const NO_POSITION: u32 = u32::MAX;
 
 impl PositionMap {
     fn between(base: &[NodeId], current: &[NodeId]) -> Self {
@@ -348,14 +359,20 @@ impl PositionMap {
         if base == current {
             return map;
         }
-        map.base = vec![NO_POSITION; current.len()];
-        map.current = vec![NO_POSITION; base.len()];
-        let mut base_nodes = base.iter().zip(map.current.iter_mut()).enumerate().peekable();
-        for (at, (node, to_base)) in current.iter().zip(map.base.iter_mut()).enumerate() {
-            while base_nodes.next_if(|(_, (old, _))| *old < node).is_some() {}
-            if let Some((position, (_, to_current))) = base_nodes.next_if(|(_, (old, _))| *old == node) {
-                *to_base = position as u32;
-                *to_current = at as u32;
+        map.base = vec![None; current.len()];
+        map.current = vec![None; base.len()];
+        let mut position = 0;
+        for (at, node) in current.iter().enumerate() {
+            while base.get(position).is_some_and(|old| old < node) {
+                position += 1;
+            }
+            if base.get(position) == Some(node)
+                && let Some(to_base) = map.base.get_mut(at)
+                && let Some(to_current) = map.current.get_mut(position)
+            {
+                *to_base = Some(position as u32);
+                *to_current = Some(at as u32);
+                position += 1;
             }
         }
         map
@@ -369,14 +386,17 @@ impl PositionMap {
         if self.is_same() {
             return Some(at);
         }
-        self.base.get(at).filter(|position| **position != NO_POSITION).map(|position| *position as usize)
+        let position = self.base.get(at).copied().flatten()?;
+        Some(position as usize)
     }
 
     fn to_current(&self, position: u32) -> Option<usize> {
+        let position = position as usize;
         if self.is_same() {
-            return Some(position as usize).filter(|at| *at < self.len);
+            return if position < self.len { Some(position) } else { None };
         }
-        self.current.get(position as usize).filter(|at| **at != NO_POSITION).map(|at| *at as usize)
+        let at = self.current.get(position).copied().flatten()?;
+        Some(at as usize)
     }
 
     fn column(&self, column: &[u16], len: usize) -> Vec<u16> {

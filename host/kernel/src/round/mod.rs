@@ -369,13 +369,14 @@ impl Report {
 
     /// Presence of the member at a position.
     pub fn presence(&self, at: usize) -> Presence {
-        self.presence.get(at).map_or(Presence::Unknown, |code| Presence::from_code(*code))
+        let Some(code) = self.presence.get(at) else { return Presence::Unknown };
+        Presence::from_code(*code)
     }
 
     /// The lowest round trip that any super measured for the member at a position, µs; 0 = none.
     pub fn rtt_us(&self, at: usize) -> u32 {
         let codes = self.seats.iter().filter_map(|seat| seat.rtt.get(at).copied()).filter(|code| *code != 0);
-        codes.min().map_or(0, rtt_us)
+        codes.min().map(rtt_us).unwrap_or_default()
     }
 }
 

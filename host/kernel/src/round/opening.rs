@@ -67,7 +67,10 @@ impl RoundOpener {
 
     /// When the next round is due, µs; `None` while it waits for a settlement or a policy.
     pub fn due_us(&self, settled: RoundId) -> Option<u64> {
-        (self.prepared && self.next(settled).since(settled) <= 2).then_some(self.due_us)
+        if !self.prepared || self.next(settled).since(settled) > 2 {
+            return None;
+        }
+        Some(self.due_us)
     }
 
     /// The round that may be opened now, and how long it waited after it was due, µs.
@@ -106,7 +109,7 @@ impl RoundOpener {
     }
 
     fn next(&self, settled: RoundId) -> RoundId {
-        self.opened.map_or(settled, |opened| opened.max(settled)).next()
+        self.opened.unwrap_or(settled).max(settled).next()
     }
 }
 

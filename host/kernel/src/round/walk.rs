@@ -29,8 +29,9 @@ mod control;
 mod receive;
 mod report;
 mod shorten;
+mod start;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -39,92 +40,11 @@ use alloc::vec::Vec;
 use control::ControlPing;
 pub use receive::{MessageResult, Pong};
 pub use shorten::SHORTENED_TIMEOUT_US;
+pub use start::{Carry, Timing, WalkStart, expected_members, holdings_digest_after};
 
 use super::draw::{self, PlannedPing};
 use super::{Bits, OpenRound};
-use crate::base::limits::VOID_LAG_DIVISOR;
-use crate::members::Hot;
-use crate::{Digest, NodeId, Seat, Settings, State};
-
-/// The durations of a round that a walk needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
-    /// *I*, the interval between rounds, µs.
-    pub interval_us: u64,
-    /// *T*, the time for an answer, µs.
-    pub timeout_us: u64,
-    /// Share of members that get a second ping, basis points.
-    pub second_ping_bp: u64,
-}
-
-impl Timing {
-    /// The durations in the settings.
-    pub fn of(settings: &Settings) -> Self {
-        Self {
-            interval_us: settings.interval_ms.saturating_mul(1_000),
-            timeout_us: settings.timeout_ms().saturating_mul(1_000),
-            second_ping_bp: settings.second_ping_bp,
-        }
-    }
-
-    /// All pings are due before this time, µs after the start of the walk.
-    const fn span_us(&self) -> u64 {
-        self.interval_us.saturating_sub(self.timeout_us)
-    }
-
-    /// If this super is delayed by more than this time, µs, the affected pings are void.
-    const fn void_lag_us(&self) -> u64 {
-        self.timeout_us / VOID_LAG_DIVISOR
-    }
-}
-
-/// The inputs of a walk. Times in µs are from one monotonic clock of the caller; its zero does not matter.
-#[derive(Clone, Debug)]
-pub struct WalkStart {
-    /// `id#genesis`.
-    pub cluster: String,
-    /// The leader's message that opened the round.
-    pub open: OpenRound,
-    /// This super's seat.
-    pub seat: Seat,
-    /// The queue after the settlement of `open.base`.
-    pub queue: Arc<[NodeId]>,
-    /// From the active settings.
-    pub timing: Timing,
-    /// Random, and used for this walk only.
-    pub secret: [u8; 16],
-    /// Start of the walk, µs.
-    pub now_us: u64,
-    /// Lag with which the walk starts, µs: the larger of the delay in opening the round (leader only) and the lag that
-    /// no settled report contains yet
-    /// ([`Availability::pending_lag_us`](super::opening::Availability::pending_lag_us)).
-    pub initial_lag_us: u64,
-    /// When this super began to accept followers, ms since 1970.
-    pub open_since_ms: u64,
-    /// Whether this super already accepted followers before the walk started. If it stops accepting them during the
-    /// round, it sends no report.
-    pub was_open_at_start: bool,
-    /// Whether nearly all followers were silent in the previous walk, so that this super may have been cut off
-    /// ([`Availability::lost_followers`](super::opening::Availability::lost_followers)).
-    pub was_cut_off: bool,
-    /// Time over which its followers spread their reconnects, ms.
-    pub spread_ms: u64,
-    /// Data that arrived after the previous walk's partial report ([`Walk::carry`]).
-    pub carry: Carry,
-    /// Members that are expected to answer this super: see [`expected_members`]. Empty = none.
-    pub expected: Bits,
-    /// Digest of points, standings and wallets after the settlement of `open.base`: see [`holdings_digest_after`].
-    pub holdings_digest: Option<Digest>,
-}
-
-/// Data that arrived after a walk's partial report and belongs in the next one.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Carry {
-    /// Members that asked to return from a suspension.
-    pub return_requests: BTreeSet<NodeId>,
-    /// Handshakes refused because of load.
-    pub refused: u32,
-}
+use crate::{Digest, NodeId, Seat};
 
 /// A ping to send now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,8 +107,6 @@ impl ScheduledPing {
     }
 }
 
-const NO_PING: u32 = u32::MAX;
-
 /// What one super has observed of one member in this round.
 #[derive(Clone, Debug)]
 struct ObservedMember {
@@ -203,8 +121,8 @@ struct ObservedMember {
     address: String,
     /// This super refused the member's connection, so its silence is not the member's fault.
     refused: bool,
-    /// Indices of the member's pings in the schedule, ascending; [`NO_PING`] = none.
-    pings: [u32; 2],
+    /// Indices of the member's pings in the schedule, ascending.
+    pings: [Option<u32>; 2],
 }
 
 /// One super's walk over one round.
@@ -256,16 +174,17 @@ impl Walk {
                 data: 0,
                 address: String::new(),
                 refused: false,
-                pings: [NO_PING; 2]
+                pings: [None; 2]
             };
             queue.len()
         ];
         let drawn = draw::schedule(&secret, &open, queue.len(), timing.span_us(), timing.second_ping_bp);
         let schedule: Vec<ScheduledPing> = drawn.into_iter().map(ScheduledPing::new).collect();
         for (index, ping) in schedule.iter().enumerate() {
-            if let Some([first, second]) = members.get_mut(ping.position as usize).map(|member| &mut member.pings) {
-                let free = if *first == NO_PING { first } else { second };
-                *free = index as u32;
+            if let Some(member) = members.get_mut(ping.position as usize) {
+                let [first, second] = &mut member.pings;
+                let free = if first.is_none() { first } else { second };
+                *free = Some(index as u32);
             }
         }
         let mut returns = Bits::zeros(queue.len());
@@ -319,7 +238,10 @@ impl Walk {
         let first = |(index, ping): (usize, &ScheduledPing)| {
             let member = self.members.get(ping.position as usize)?;
             let [first, _] = member.pings;
-            (first == index as u32).then(|| self.queue.get(ping.position as usize).copied())?
+            if first != Some(index as u32) {
+                return None;
+            }
+            self.queue.get(ping.position as usize).copied()
         };
         self.schedule.iter().enumerate().filter_map(first)
     }
@@ -342,8 +264,13 @@ impl Walk {
         let was_cut_off = self.was_cut_off;
         let Some(member) = self.member(node) else { return };
         member.attached = attached;
-        for index in member.pings.into_iter().filter(|_| was_cut_off) {
-            if let Some(ping) = self.schedule.get_mut(index as usize).filter(|ping| ping.state == PingState::Live) {
+        if !was_cut_off {
+            return;
+        }
+        for index in member.pings.into_iter().flatten() {
+            if let Some(ping) = self.schedule.get_mut(index as usize)
+                && ping.state == PingState::Live
+            {
                 ping.lost_stream = true;
             }
         }
@@ -369,8 +296,8 @@ impl Walk {
         if self.is_over() {
             return;
         }
-        let (due_us, void_lag_us) = (self.due_us, self.timing.void_lag_us());
-        let late_us = now_us.saturating_sub(due_us);
+        let void_lag_us = self.timing.void_lag_us();
+        let late_us = now_us.saturating_sub(self.due_us);
         let stalled = late_us > void_lag_us;
         self.handle_lag(now_us, late_us);
         self.close_windows(now_us);
@@ -388,7 +315,9 @@ impl Walk {
                 false if stalled => PingState::Void,
                 false => PingState::Absent,
             };
-            if let (PingState::Live, Some(node)) = (ping.state, self.queue.get(ping.position as usize)) {
+            if ping.state == PingState::Live
+                && let Some(node) = self.queue.get(ping.position as usize)
+            {
                 pings.push(PingOut { node: *node, nonce: ping.nonce });
             }
             self.next += 1;
@@ -400,7 +329,7 @@ impl Walk {
 
     /// When [`Walk::tick`] must be called next, µs; `None` when the walk is over.
     pub fn next_due_us(&self) -> Option<u64> {
-        (!self.is_over()).then_some(self.due_us)
+        if self.is_over() { None } else { Some(self.due_us) }
     }
 
     /// The members whose pings a tick at `now_us` would count as missed.
@@ -448,23 +377,29 @@ impl Walk {
     /// Closes windows that have ended or whose ping was answered, in the order of the schedule.
     fn close_windows(&mut self, now_us: u64) {
         let timeout_us = self.timing.timeout_us;
-        while let Some(ping) = self.schedule.get(self.judged).filter(|_| self.judged < self.next).copied() {
+        while let Some(ping) = self.oldest_open_ping().copied() {
             if ping.state == PingState::Live && now_us < ping.sent_us.saturating_add(timeout_us)
                 || self.silence_due_us(&ping).is_some_and(|known_us| now_us < known_us)
             {
                 break;
             }
-            if let Some(ping) = self.schedule.get_mut(self.judged).filter(|ping| ping.state == PingState::Live) {
+            if let Some(ping) = self.schedule.get_mut(self.judged)
+                && ping.state == PingState::Live
+            {
                 ping.state = if ping.lost_stream { PingState::Absent } else { PingState::Missed };
             }
             self.judged += 1;
         }
     }
 
+    /// The first ping that was sent or skipped, and whose window is not closed.
+    fn oldest_open_ping(&self) -> Option<&ScheduledPing> {
+        self.schedule.get(self.judged..self.next)?.first()
+    }
+
     fn next_us(&self, now_us: u64) -> u64 {
         let next = self.schedule.get(self.next).map(|ping| self.start_us.saturating_add(ping.at_us));
-        let oldest = self.schedule.get(self.judged).filter(|_| self.judged < self.next);
-        let closes = oldest.and_then(|ping| match ping.state {
+        let closes = self.oldest_open_ping().and_then(|ping| match ping.state {
             PingState::Live => Some(ping.sent_us.saturating_add(self.timing.timeout_us)),
             PingState::Waiting | PingState::Answered | PingState::Missed | PingState::Absent | PingState::Void => {
                 self.silence_due_us(ping)
@@ -475,27 +410,6 @@ impl Walk {
         let regular_us = now_us.saturating_add((self.timing.timeout_us / 8).max(1));
         closes.min(regular_us).min(next.unwrap_or(u64::MAX))
     }
-}
-
-/// Members that are expected to answer the super on this seat. They were up in the last trusted round in which they
-/// could be observed, and this super was among those that pinged them last.
-pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
-    let mut expected = Bits::zeros(queue.len());
-    for (position, node) in queue.iter().enumerate() {
-        let was_here = |hot: &Hot| hot.trusted_up && hot.last_pinged_by & super::merge::bit(seat) != 0;
-        // A round may open before the round before it is settled.
-        if state.members.get(node).is_some_and(|member| was_here(&member.hot) && !state.expects_maintenance(member, 2))
-        {
-            expected.set(position);
-        }
-    }
-    expected
-}
-
-/// The digest of points, standings and wallets after the settlement of a round's base. `None` if a later settlement is
-/// applied, or if the cluster's feature level is below 1.
-pub fn holdings_digest_after(state: &State, open: &OpenRound) -> Option<Digest> {
-    state.meta.holdings_digest.filter(|_| state.meta.settled == open.base)
 }
 
 #[cfg(test)]

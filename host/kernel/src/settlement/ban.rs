@@ -39,9 +39,11 @@ pub struct Ban<'a> {
 impl Member {
     /// The member's ban; `None` if it is not banned. A ban that is over stays stored until the member joins again.
     pub fn ban(&self, settled: RoundId) -> Option<Ban<'_>> {
+        if self.hot.standing != Standing::Banned {
+            return None;
+        }
         let until = self.hot.until;
-        let is_banned = self.hot.standing == Standing::Banned;
-        is_banned.then_some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
+        Some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
     }
 
     /// The ban that prevents the member from joining; `None` if there is none, or if it is over.
@@ -97,15 +99,19 @@ impl State {
 
     /// The counts [`banned`](crate::RoundRecord::banned) and [`left`](crate::RoundRecord::left) of the next round.
     pub(crate) fn count_outside_queue(&self) -> (u32, u32) {
-        let (mut banned, mut left) = (0, 0);
         if self.members.len() == self.queue.len() || !self.has_level(FeatureLevel::FIVE) {
-            return (banned, left);
+            return (0, 0);
         }
-        for (node, member) in self.members.iter().filter(|(_, member)| !member.hot.queue_state.is_queued()) {
-            if member.retirement().is_none() && self.check_key(node).is_ok() {
-                let is_banned = member.hot.standing == Standing::Banned;
-                banned += u32::from(is_banned);
-                left += u32::from(!is_banned && member.hot.queue_state != QueueState::Entering);
+        let mut banned = 0;
+        let mut left = 0;
+        for (node, member) in self.members.iter() {
+            if member.hot.queue_state.is_queued() || member.retirement().is_some() || self.check_key(node).is_err() {
+                continue;
+            }
+            if member.hot.standing == Standing::Banned {
+                banned += 1;
+            } else if member.hot.queue_state != QueueState::Entering {
+                left += 1;
             }
         }
         (banned, left)
@@ -130,7 +136,8 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let until = self.check_ban(&node, rounds)?;
         let member = self.members.get(&node).ok_or(Rejection::UnknownNode)?;
-        let (from, strikes) = (member.hot.standing, member.hot.strikes);
+        let from = member.hot.standing;
+        let strikes = member.hot.strikes;
         self.override_standing(node, Standing::Banned, strikes, until, decision, fx);
         self.record_bans(None, fx);
         decision.log_change(
@@ -165,11 +172,14 @@ impl State {
                 self.clear_memory(Slot::Ban, saved, number, fx);
             }
         }
-        let (subject, to) = match (nodes.first(), nodes.len()) {
-            (Some(node), 1) => (ChangeSubject::LiftOne(*node), format!("{node} is good")),
-            (_, count) => (ChangeSubject::LiftSeveral, format!("{count} members are good")),
-        };
-        decision.log_change(subject, String::new(), to, fx);
+        if let Some(node) = nodes.first()
+            && nodes.len() == 1
+        {
+            decision.log_change(ChangeSubject::LiftOne(*node), String::new(), format!("{node} is good"), fx);
+        } else {
+            let to = format!("{} members are good", nodes.len());
+            decision.log_change(ChangeSubject::LiftSeveral, String::new(), to, fx);
+        }
         Ok(Reply::Changed { count: nodes.len() as u64 })
     }
 
@@ -198,12 +208,15 @@ impl State {
             .collect();
         for (node, is_excluded) in &affected {
             let Some(member) = self.members.get(node) else { continue };
-            let hot = &member.hot;
-            let (to, until) = if *is_excluded { (Standing::Good, RoundId(0)) } else { (hot.standing, hot.until) };
-            self.override_standing(*node, to, 0, until, decision, fx);
+            if *is_excluded {
+                self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
+            } else {
+                self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, fx);
+            }
             self.clear_memory_of(policy, *node, fx);
         }
-        let (all, lifted) = (affected.len(), affected.iter().filter(|(_, is_excluded)| *is_excluded).count());
+        let all = affected.len();
+        let lifted = affected.iter().filter(|(_, is_excluded)| *is_excluded).count();
         let from = format!("by {policy} since round {since}");
         let to = format!("{lifted} members are good, {} were held", all - lifted);
         decision.log_change(ChangeSubject::LiftByPolicy, from, to, fx);
@@ -215,7 +228,8 @@ impl State {
     fn clear_memory_of(&mut self, policy: Digest, node: NodeId, fx: &mut Effects) {
         let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
         let row = &self.slot(Slot::Ban).row;
-        let (is_active, is_previous) = (row.active == Some(policy), row.previous == Some(policy));
+        let is_active = row.active == Some(policy);
+        let is_previous = row.previous == Some(policy);
         let row_of = |digest: Option<Digest>| digest.and_then(|d| self.policies.get(&d));
         let has_separate_memory = match (row_of(row.active), row_of(row.previous)) {
             (Some(active), Some(previous)) => !self.inherits(active, previous),
@@ -241,7 +255,8 @@ impl State {
     ) {
         let Some(member) = self.members.get_mut(&node) else { return };
         let hot = &mut member.hot;
-        let (from, is_same) = (hot.standing, (hot.standing, hot.until) == (to, until));
+        let from = hot.standing;
+        let is_same = hot.standing == to && hot.until == until;
         hot.standing = to;
         hot.strikes = strikes;
         hot.until = until;
@@ -269,7 +284,7 @@ impl State {
                 from,
                 to,
                 strikes,
-                until: Some(until).filter(|until| *until > RoundId(0)),
+                until: if until > RoundId(0) { Some(until) } else { None },
                 reason: decision.reason.to_string(),
                 by: MoveCause::Operator(decision.by),
             });

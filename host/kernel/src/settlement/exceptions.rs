@@ -63,15 +63,27 @@ crate::named_enum! {
 impl Exception {
     /// The standing that waits for an operator; `None` if this is no held move.
     pub fn held_standing(self) -> Option<Standing> {
-        let held = [(Self::SuspensionHeld, Standing::Suspended), (Self::BanHeld, Standing::Banned)];
-        held.into_iter().find_map(|(exception, standing)| (exception == self).then_some(standing))
+        if self == Self::SuspensionHeld {
+            Some(Standing::Suspended)
+        } else if self == Self::BanHeld {
+            Some(Standing::Banned)
+        } else {
+            None
+        }
     }
 
     /// Why neither policy's answer applies to a member.
     fn of_departure(member: &Member) -> Option<Self> {
-        let outdated = (member.hot.queue_state == QueueState::Outdated).then_some(Self::Outdated);
-        let is_unseen = member.hot.queue_state == QueueState::Leaving && member.hot.absence == Absence::RemovedBySupers;
-        member.retirement().map(|_| Self::Retired).or(outdated).or(is_unseen.then_some(Self::Outage))
+        if member.retirement().is_some() {
+            return Some(Self::Retired);
+        }
+        if member.hot.queue_state == QueueState::Outdated {
+            return Some(Self::Outdated);
+        }
+        if member.hot.queue_state == QueueState::Leaving && member.hot.absence == Absence::RemovedBySupers {
+            return Some(Self::Outage);
+        }
+        None
     }
 }
 
@@ -81,16 +93,14 @@ impl RoundRecord {
         self.exceptions.iter().flatten().filter(move |(other, _)| *other == member).map(|(_, exception)| *exception)
     }
 
-    fn add_exception(&mut self, member: &Member, exception: Option<Exception>) {
-        if let Some(exception) = exception {
-            self.exceptions.get_or_insert_default().push((member.profile.summary().number, exception));
-        }
+    fn add_exception(&mut self, member: &Member, exception: Exception) {
+        self.exceptions.get_or_insert_default().push((member.profile.summary().number, exception));
     }
 
     /// Records why the ban policy's answer does not apply to a member.
     pub(super) fn note_unjudged(&mut self, member: &Member) {
         let other = if member.hot.is_overridden { Exception::Overridden } else { Exception::Goodbye };
-        self.add_exception(member, Exception::of_departure(member).or(Some(other)));
+        self.add_exception(member, Exception::of_departure(member).unwrap_or(other));
     }
 
     /// Records a verdict that a suspect round has ignored, if the member answered and the verdict would change it.
@@ -98,26 +108,33 @@ impl RoundRecord {
         let hot = &member.hot;
         let is_change = wanted != Some(hot.standing) || strikes != hot.strikes;
         if hot.presence == Presence::Up && is_change {
-            self.add_exception(member, is_earlier.then_some(Exception::EarlierBan));
-            self.add_exception(member, Some(Exception::SuspectRound));
+            if is_earlier {
+                self.add_exception(member, Exception::EarlierBan);
+            }
+            self.add_exception(member, Exception::SuspectRound);
         }
     }
 
     /// Records what became of a request to change a standing. `member` has its new standing.
     pub(super) fn note_ruling(&mut self, member: &Member, wanted: Option<Standing>, is_earlier: bool, ruling: Ruling) {
-        self.add_exception(member, is_earlier.then_some(Exception::EarlierBan));
+        if is_earlier {
+            self.add_exception(member, Exception::EarlierBan);
+        }
         let exception = match ruling {
-            Ruling::Held if wanted == Some(Standing::Banned) => Some(Exception::BanHeld),
-            Ruling::Held => Some(Exception::SuspensionHeld),
-            Ruling::Deferred => Some(Exception::BanDeferred),
-            Ruling::Allowed => (member.hot.standing == Standing::Probation).then_some(Exception::Probation),
+            Ruling::Held if wanted == Some(Standing::Banned) => Exception::BanHeld,
+            Ruling::Held => Exception::SuspensionHeld,
+            Ruling::Deferred => Exception::BanDeferred,
+            Ruling::Allowed if member.hot.standing == Standing::Probation => Exception::Probation,
+            Ruling::Allowed => return,
         };
         self.add_exception(member, exception);
     }
 
     /// Records that a member got nothing because of its goodbye, unless it has left for another reason.
     pub(super) fn note_away(&mut self, member: &Member) {
-        self.add_exception(member, Exception::of_departure(member).is_none().then_some(Exception::Away));
+        if Exception::of_departure(member).is_none() {
+            self.add_exception(member, Exception::Away);
+        }
     }
 
     /// Records why a member did not get the points that the reward policy asked for.
@@ -131,6 +148,8 @@ impl RoundRecord {
         } else {
             Some(Exception::PointsLimited)
         };
-        self.add_exception(member, exception);
+        if let Some(exception) = exception {
+            self.add_exception(member, exception);
+        }
     }
 }

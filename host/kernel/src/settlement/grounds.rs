@@ -116,14 +116,22 @@ impl Grounds {
         let report = &settle.report;
         let sighting = |seat: &SeatReport| {
             let has = |column: &[u8]| column.get(at).is_some_and(|seats| seat.seat.is_in(*seats));
-            let result = match (seat.reported, has(&report.pinged), has(&report.answered)) {
-                (false, ..) => PingResult::NoReport,
-                (true, false, _) => PingResult::NotPinged,
-                (true, true, false) => PingResult::Missed,
-                (true, true, true) => PingResult::Answered,
+            let result = if !seat.reported {
+                PingResult::NoReport
+            } else if !has(&report.pinged) {
+                PingResult::NotPinged
+            } else if has(&report.answered) {
+                PingResult::Answered
+            } else {
+                PingResult::Missed
             };
             let observer = observers.iter().find(|(other, _)| *other == seat.seat).map(|(_, node)| *node);
-            Sighting { seat: seat.seat, observer, result, rtt_us: seat.rtt.get(at).copied().map_or(0, rtt_us) }
+            Sighting {
+                seat: seat.seat,
+                observer,
+                result,
+                rtt_us: seat.rtt.get(at).copied().map(rtt_us).unwrap_or_default(),
+            }
         };
         let verdict = || {
             let Answer::Columns(columns) = &settle.ban.answer else { return None };
@@ -183,11 +191,16 @@ pub struct Hits {
 impl Hits {
     /// Counts a move if it is such a decision. Returns whether it is.
     pub fn count(&mut self, moved: &Move) -> bool {
-        let is_hit = matches!(moved.by, MoveCause::Policy(_)) && moved.to.is_worse_than(moved.from);
-        self.warned += u32::from(is_hit && moved.to == Standing::Warned);
-        self.suspended += u32::from(is_hit && moved.to == Standing::Suspended);
-        self.banned += u32::from(is_hit && moved.to == Standing::Banned);
-        is_hit
+        if !matches!(moved.by, MoveCause::Policy(_)) || !moved.to.is_worse_than(moved.from) {
+            return false;
+        }
+        match moved.to {
+            Standing::Warned => self.warned += 1,
+            Standing::Suspended => self.suspended += 1,
+            Standing::Banned => self.banned += 1,
+            Standing::Good | Standing::Probation => {}
+        }
+        true
     }
 }
 
@@ -214,11 +227,14 @@ impl State {
         if !self.has_level(FeatureLevel::THREE) {
             return;
         }
-        let (mut hits, mut bans) = (Hits::default(), Vec::new());
+        let mut hits = Hits::default();
+        let mut bans = Vec::new();
         for write in &fx.writes {
             let RowWrite::Move(moved) = write else { continue };
             hits.count(moved);
-            bans.extend((moved.to == Standing::Banned).then(|| (**moved).clone()));
+            if moved.to == Standing::Banned {
+                bans.push((**moved).clone());
+            }
         }
         let others = Hits { banned: hits.banned.saturating_sub(1), ..hits };
         let seats = self.meta.seats.iter().chain(&self.meta.removed_seats);
@@ -227,7 +243,10 @@ impl State {
             let position = self.queue.binary_search(&moved.node).ok();
             let mut grounds = settle.zip(position).map(|(settle, at)| Grounds::of(settle, at, &observers));
             if let Some(checks) = grounds.as_mut().and_then(|grounds| grounds.checks.as_mut()) {
-                let reasons = self.active(Slot::Check).map_or(&[][..], |(_, row)| &row.description.reasons);
+                let reasons = match self.active(Slot::Check) {
+                    Some((_, row)) => row.description.reasons.as_slice(),
+                    None => &[],
+                };
                 checks.texts = checks.results.iter().map(|(_, result)| result.verdict.text(reasons)).collect();
             }
             let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();

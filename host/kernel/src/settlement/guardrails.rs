@@ -17,10 +17,7 @@ use alloc::vec::Vec;
 
 use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
 use crate::policies::{decide, deflate_delta, inflate_delta, xor};
-use crate::{
-    BanColumns, BasisPoints, Effects, FeatureLevel, Mode, PolicyUsage, RewardColumns, RoundId, RowWrite, Settings,
-    State,
-};
+use crate::{BanColumns, BasisPoints, Effects, FeatureLevel, Mode, RewardColumns, RoundId, RowWrite, Settings, State};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
@@ -90,18 +87,27 @@ pub(crate) const LIMITS: [(FaultKind, &str); 10] = [
 /// The highest value that each limit has had since a policy became active. Contains only limits that have been above
 /// their defaults; `None` if there are none. `before`: the values so far.
 pub(crate) fn raised_limits(before: Option<&[(String, u64)]>, settings: &Settings) -> Option<Vec<(String, u64)>> {
-    let highest = LIMITS.iter().filter_map(|(_, name)| {
-        let highest = settings.number(name)?.max(highest_limit(name, before));
-        (highest > highest_limit(name, None)).then(|| ((*name).into(), highest))
-    });
-    Some(highest.collect::<Vec<_>>()).filter(|highest| !highest.is_empty())
+    let mut raised = Vec::new();
+    for (_, name) in LIMITS {
+        let Some(now) = settings.number(name) else { continue };
+        let highest = now.max(highest_limit(name, before));
+        if highest > highest_limit(name, None) {
+            raised.push((name.into(), highest));
+        }
+    }
+    if raised.is_empty() { None } else { Some(raised) }
 }
 
 /// The highest value that a limit has had since the policy became active, or its default if that is higher.
 pub(crate) fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64 {
-    let default = Settings::KEYS.iter().find(|key| key.name == name).map_or(0, |key| key.default);
-    let raised = raised.unwrap_or_default().iter().find(|(key, _)| key == name);
-    raised.map_or(default, |(_, highest)| default.max(*highest))
+    let default = match Settings::KEYS.iter().find(|key| key.name == name) {
+        Some(key) => key.default,
+        None => 0,
+    };
+    match raised.unwrap_or_default().iter().find(|(key, _)| key == name) {
+        Some((_, highest)) => default.max(*highest),
+        None => default,
+    }
 }
 
 impl State {
@@ -132,9 +138,13 @@ impl State {
             |name: &str| self.meta.settings.number(name).is_some_and(|now| now < highest_limit(name, raised));
         let (_, name) = LIMITS.iter().find(|(kind, name)| *kind == fault && is_stricter(name))?;
         // The requested points are known, so a policy that also exceeds the earlier limit is still to blame.
-        let exceeds =
-            |needed: PolicyUsage| needed.points > highest_limit(name, raised).saturating_mul(needed.members.into());
-        Some(*name).filter(|_| fault != FaultKind::Points || !self.meta.policy_usage.is_some_and(exceeds))
+        if fault == FaultKind::Points
+            && let Some(needed) = self.meta.policy_usage
+            && needed.points > highest_limit(name, raised).saturating_mul(needed.members.into())
+        {
+            return None;
+        }
+        Some(*name)
     }
 }
 
@@ -239,14 +249,18 @@ pub(crate) fn limit_exclusions(
     let mut bans_left = cap(settings.bans_round_bp, settings.bans_round_min);
     requests.sort_by_key(|request| (request.last_up, request.index));
     let mut ruling = |request: ExclusionRequest| {
-        if !request.counted && moves_left == 0 {
-            return Ruling::Held;
+        if !request.counted {
+            if moves_left == 0 {
+                return Ruling::Held;
+            }
+            moves_left -= 1;
         }
-        moves_left -= u64::from(!request.counted);
-        if request.ban && bans_left == 0 {
-            return Ruling::Deferred;
+        if request.ban {
+            if bans_left == 0 {
+                return Ruling::Deferred;
+            }
+            bans_left -= 1;
         }
-        bans_left -= u64::from(request.ban);
         Ruling::Allowed
     };
     requests.into_iter().map(|request| (request, ruling(request))).collect()

@@ -70,23 +70,22 @@ impl<'a> Settlement<'a> {
 
     /// The requested standing of each member: from the policy, or from the member's pending ban.
     fn requested_standings(&self, columns: &BanColumns) -> Vec<StandingRequest> {
-        let requested = columns.standing.iter().zip(columns.until.iter().zip(&columns.reasons));
-        self.rows
-            .iter()
-            .zip(requested)
-            .map(|((_, member), (code, (until, reason)))| {
-                let standing = Standing::from_policy(*code);
-                match member.hot.pending_ban.filter(|_| standing != Some(Standing::Banned)) {
-                    Some(ban) => StandingRequest {
-                        standing: Some(Standing::Banned),
-                        rounds: ban.rounds,
-                        reason: ban.reason,
-                        pending: true,
-                    },
-                    None => StandingRequest { standing, rounds: *until, reason: *reason, pending: false },
-                }
-            })
-            .collect()
+        let mut requests = Vec::with_capacity(self.rows.len());
+        for (at, (_, member)) in self.rows.iter().enumerate() {
+            // `check_ban` has checked the lengths of the columns.
+            let Some(&code) = columns.standing.get(at) else { break };
+            let Some(&rounds) = columns.until.get(at) else { break };
+            let Some(&reason) = columns.reasons.get(at) else { break };
+            let standing = Standing::from_policy(code);
+            if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
+                && standing != Some(Standing::Banned)
+            {
+                requests.push(StandingRequest { standing: Some(Standing::Banned), rounds, reason, pending: true });
+            } else {
+                requests.push(StandingRequest { standing, rounds, reason, pending: false });
+            }
+        }
+        requests
     }
 
     /// Stores a ban that a guardrail postpones, if the policy has cleared its memory of the member. Deletes a stored
@@ -102,7 +101,8 @@ impl<'a> Settlement<'a> {
         let must_store =
             is_postponed && self.meta.level >= FeatureLevel::ONE && (request.pending || self.clears_memory(at, answer));
         let Some((_, member)) = self.rows.get_mut(at) else { return };
-        member.hot.pending_ban = must_store.then_some(PendingBan { rounds: request.rounds, reason: request.reason });
+        member.hot.pending_ban =
+            if must_store { Some(PendingBan { rounds: request.rounds, reason: request.reason }) } else { None };
     }
 
     /// Whether the policy's answer clears its memory of a member. A policy without memory remembers only strikes, so
@@ -153,10 +153,11 @@ impl<'a> Settlement<'a> {
     fn end_probations(&mut self, fx: &mut Effects) {
         let settled = self.meta.settled;
         for at in 0..self.rows.len() {
-            let is_over = |m: &Member| {
-                m.hot.standing == Standing::Probation && m.hot.probation_left == 0 && is_judged(m, settled)
-            };
-            let Some((_, member)) = self.rows.get(at).filter(|(_, member)| is_over(member)) else { continue };
+            let Some((_, member)) = self.rows.get(at) else { continue };
+            let is_over = member.hot.standing == Standing::Probation && member.hot.probation_left == 0;
+            if !is_over || !is_judged(member, settled) {
+                continue;
+            }
             let strikes = member.hot.strikes;
             let decision = StandingDecision {
                 to: Standing::Good,
@@ -173,21 +174,27 @@ impl<'a> Settlement<'a> {
 
     /// Applies the guardrails to every member that the policy wants to exclude. Returns one ruling per row.
     fn limit_exclusions(&mut self, requests: &[StandingRequest]) -> Vec<Ruling> {
-        let (settings, round) = (&self.meta.settings, self.settle.round);
-        let (span, accepted) = (settings.moves_rounds, self.ban.row.moves_accepted);
-        let exclusions = self.rows.iter().zip(requests).enumerate().filter_map(|(at, ((_, member), request))| {
+        let settings = &self.meta.settings;
+        let mut exclusions = Vec::new();
+        for (at, request) in requests.iter().enumerate() {
+            let Some((_, member)) = self.rows.get(at) else { break };
+            let Some(requested) = request.standing else { continue };
             let hot = &member.hot;
-            let to = hot.standing.after(request.standing?, hot.probation_left == 0);
-            (is_judged(member, self.meta.settled) && to.is_excluded() && to != hot.standing).then(|| ExclusionRequest {
+            let to = hot.standing.after(requested, hot.probation_left == 0);
+            if !to.is_excluded() || to == hot.standing || !is_judged(member, self.meta.settled) {
+                continue;
+            }
+            let is_recent = self.settle.round.since(hot.excluded_at) < settings.moves_rounds;
+            exclusions.push(ExclusionRequest {
                 last_up: hot.last_up,
                 index: at,
                 ban: to == Standing::Banned,
-                counted: hot.excluded_at > accepted && round.since(hot.excluded_at) < span,
-            })
-        });
+                counted: is_recent && hot.excluded_at > self.ban.row.moves_accepted,
+            });
+        }
         let mut rulings = alloc::vec![Ruling::Allowed; self.rows.len()];
         for (exclusion, ruling) in
-            guardrails::limit_exclusions(exclusions.collect(), self.rows.len(), self.excluded_count, settings)
+            guardrails::limit_exclusions(exclusions, self.rows.len(), self.excluded_count, settings)
         {
             self.record.deferred += u32::from(ruling == Ruling::Deferred);
             self.record.held += u32::from(ruling == Ruling::Held);
@@ -207,14 +214,18 @@ impl<'a> Settlement<'a> {
         answer: &CheckedAnswer<'a, BanColumns>,
         ruling: Ruling,
     ) -> Option<StandingDecision<'a>> {
-        let (_, member) = self.rows.get(at).filter(|(_, member)| is_judged(member, self.meta.settled))?;
+        let (_, member) = self.rows.get(at)?;
+        if !is_judged(member, self.meta.settled) {
+            return None;
+        }
         let hot = &member.hot;
         let strikes = *answer.columns.strikes.get(at)?;
         let from = hot.standing;
         let to = from.after(request.standing?, hot.probation_left == 0);
         let reason = answer.description.reason_text(request.reason);
         let requested_rounds = u64::from(request.rounds);
-        let (round, by) = (self.settle.round, MoveCause::Policy(answer.policy));
+        let round = self.settle.round;
+        let by = MoveCause::Policy(answer.policy);
         let decision = |to, until, reason, by| StandingDecision {
             to,
             strikes,
@@ -253,7 +264,8 @@ impl<'a> Settlement<'a> {
     /// Applies a decision to a member and records its move.
     fn apply_decision(&mut self, at: usize, decision: &StandingDecision<'_>, fx: &mut Effects) {
         let Some((node, member)) = self.rows.get_mut(at) else { return };
-        let (hot, profile) = (&mut member.hot, &mut member.profile);
+        let hot = &mut member.hot;
+        let profile = &mut member.profile;
         let from = hot.standing;
         let moves = from != decision.to;
         // Keep the reason until standing or strikes change. A later reason of the policy, such as "was not observed",
@@ -274,9 +286,10 @@ impl<'a> Settlement<'a> {
         if decision.held {
             // The strikes come from the first policy whose request was held. `bans lift` must find the member by that
             // policy, so another policy does not replace it within `moves_rounds` rounds.
-            let (held_at, round) = (hot.held_at, self.settle.round);
+            let round = self.settle.round;
             let is_other = hot.held_by != self.ban.row.active && hot.held_by.is_some();
-            if !(is_other && held_at > RoundId(0) && round.since(held_at) < self.meta.settings.moves_rounds) {
+            let is_recent = hot.held_at > RoundId(0) && round.since(hot.held_at) < self.meta.settings.moves_rounds;
+            if !is_other || !is_recent {
                 hot.held_by = self.ban.row.active;
                 hot.held_at = round;
             }
@@ -306,7 +319,7 @@ impl<'a> Settlement<'a> {
                 from,
                 to: decision.to,
                 strikes: decision.strikes,
-                until: Some(decision.until).filter(|until| *until > RoundId(0)),
+                until: if decision.until > RoundId(0) { Some(decision.until) } else { None },
                 reason: decision.reason.to_string(),
                 by: decision.by,
             });
@@ -369,6 +382,7 @@ fn is_judged(member: &Member, settled: RoundId) -> bool {
 impl Description {
     /// The text of a reason code; empty for code 0 and unknown codes.
     pub fn reason_text(&self, code: u16) -> &str {
-        usize::from(code).checked_sub(1).and_then(|at| self.reasons.get(at)).map_or("", String::as_str)
+        let Some(at) = usize::from(code).checked_sub(1) else { return "" };
+        self.reasons.get(at).map(String::as_str).unwrap_or_default()
     }
 }

@@ -11,14 +11,14 @@ use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::cbor::Codec as _;
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::checks::CheckMode;
 use crate::members::goodbye::Outage;
-use crate::members::{Absence, Member, QueueState, is_printable};
+use crate::members::{Absence, Member, is_printable};
 use crate::policies::decide::{Description, Fault, Slot};
 use crate::policies::{Memory, PolicyRow, SlotState};
 use crate::round::blame::ExcuseKind;
@@ -44,7 +44,9 @@ impl State {
         settlement.judge(fx);
         settlement.pay(fx);
         if fx.mode != Mode::Simulated {
-            record.exceptions.take_if(|_| !self.has_level(FeatureLevel::FIVE));
+            if !self.has_level(FeatureLevel::FIVE) {
+                record.exceptions = None;
+            }
             self.record_bans(Some(settle), fx);
             self.count_uptime(&record, fx);
         }
@@ -68,7 +70,7 @@ impl State {
         }
         self.activate_scheduled_settings(round.next(), fx);
         let is_compared = self.has_level(FeatureLevel::ONE) && fx.mode != Mode::Simulated;
-        self.meta.holdings_digest = is_compared.then(|| self.holdings_digest());
+        self.meta.holdings_digest = if is_compared { Some(self.holdings_digest()) } else { None };
 
         if fx.mode == Mode::Stored {
             sort_by_number(&mut record);
@@ -82,11 +84,12 @@ impl State {
     /// queue.
     fn check_settlement(&self, settle: &Settle) -> Result<(), Rejection> {
         let stale = |why: String| Err(Rejection::StaleSettlement { settled: self.meta.settled, why });
-        let (next, report) = (self.meta.settled.next(), &settle.report);
+        let next = self.meta.settled.next();
+        let report = &settle.report;
         if settle.round != next {
             return stale(format!("round {} is not the next one, {next}", settle.round));
         }
-        if (report.round, report.term) != (settle.round, settle.term) {
+        if report.round != settle.round || report.term != settle.term {
             return stale(format!("its report is of round {} in term {}", report.round, report.term));
         }
         // The policies saw maintenance windows by the time before the jump.
@@ -102,7 +105,7 @@ impl State {
         {
             let active = self.slot(slot).row.active;
             if policy != active {
-                let active = active.map_or_else(|| "none".to_string(), |digest| digest.to_string());
+                let Some(active) = active else { return stale(format!("the active {slot} policy is none")) };
                 return stale(format!("the active {slot} policy is {active}"));
             }
         }
@@ -142,21 +145,23 @@ impl State {
             exceptions: None,
             checks: None,
             failed_checks: None,
-            banned: (banned > 0).then_some(banned),
-            left: (left > 0 && self.has_level(FeatureLevel::SIX)).then_some(left),
+            banned: if banned > 0 { Some(banned) } else { None },
+            left: if left > 0 && self.has_level(FeatureLevel::SIX) { Some(left) } else { None },
             facts: None,
         }
     }
 
     fn settlement<'a>(&'a mut self, settle: &'a Settle, record: &'a mut RoundRecord, mode: Mode) -> Settlement<'a> {
         let [reward, ban, ..] = &mut self.slots;
-        let (span, accepted) = (self.meta.settings.moves_rounds, ban.row.moves_accepted);
+        let span = self.meta.settings.moves_rounds;
+        let accepted = ban.row.moves_accepted;
         let round = settle.round;
         let is_counted = |member: &Member| {
             let at = member.hot.excluded_at;
             at > accepted && round.since(at) < span
         };
-        let (mut rows, mut excluded_count) = (Vec::with_capacity(self.queue.len()), 0);
+        let mut rows = Vec::with_capacity(self.queue.len());
+        let mut excluded_count = 0;
         for (node, member) in self.members.iter_mut() {
             member.profile.cache_summary();
             excluded_count += usize::from(is_counted(member));
@@ -239,19 +244,19 @@ impl State {
 
     /// Activates settings that are due from the next round.
     fn activate_scheduled_settings(&mut self, next: RoundId, fx: &mut Effects) {
-        let settings = self.meta.settings_next.take_if(|(from, _)| *from <= next);
-        let versions = self.meta.versions_next.take_if(|(from, _)| *from <= next);
-        if settings.is_none() && versions.is_none() {
+        let are_settings_due = self.meta.settings_next.as_ref().is_some_and(|(from, _)| *from <= next);
+        let are_versions_due = self.meta.versions_next.as_ref().is_some_and(|(from, _)| *from <= next);
+        if !are_settings_due && !are_versions_due {
             return;
         }
-        if let Some((_, settings)) = settings {
+        if are_settings_due && let Some((_, settings)) = self.meta.settings_next.take() {
             if settings.check_mode() == CheckMode::Off && self.check_mode() != CheckMode::Off {
                 self.forget_checks(fx);
             }
             self.meta.settings = settings;
             self.note_raised_limits(fx);
         }
-        if let Some((_, versions)) = versions {
+        if are_versions_due && let Some((_, versions)) = self.meta.versions_next.take() {
             self.set_accepted_versions(&versions);
         }
         self.meta.settings_version = self.meta.settings_version.saturating_add(1);
@@ -286,7 +291,7 @@ fn slot_record<T>(slot: Slot, decision: &SlotDecision<T>, may_call: bool) -> Slo
     SlotRecord {
         slot,
         policy: decision.policy,
-        input: decision.input.filter(|_| called),
+        input: if called { decision.input } else { None },
         fault: None,
         called,
         fuel: if called { decision.fuel } else { 0 },
@@ -323,10 +328,13 @@ pub(crate) type Check<T> = for<'a> fn(&'a T, usize, &Description, &Settings, Mod
 impl<'a> Settlement<'a> {
     /// Stores the observations of each member.
     fn apply_observations(&mut self, fx: &mut Effects) {
-        let (round, report) = (self.settle.round, &self.settle.report);
+        let round = self.settle.round;
+        let report = &self.settle.report;
         let trusted = !report.guard_result.is_suspect();
         let outage = Outage::of(report, self.meta);
-        let (mut up, mut down, mut unknown) = (0, 0, 0);
+        let mut up = 0;
+        let mut down = 0;
+        let mut unknown = 0;
         for (at, (_, member)) in self.rows.iter_mut().enumerate() {
             let hot = &mut member.hot;
             hot.presence = report.presence(at);
@@ -357,11 +365,15 @@ impl<'a> Settlement<'a> {
                     up += 1;
                     hot.last_up = round;
                     hot.data = report.data.get(at).copied().unwrap_or_default();
-                    hot.trusted_up |= trusted;
+                    if trusted {
+                        hot.trusted_up = true;
+                    }
                 }
                 Presence::Down => {
                     down += 1;
-                    hot.trusted_up &= !trusted;
+                    if trusted {
+                        hot.trusted_up = false;
+                    }
                 }
                 Presence::Unknown => unknown += 1,
             }
@@ -372,63 +384,12 @@ impl<'a> Settlement<'a> {
         self.record.counts = (up, down, unknown);
         for reported in &report.addresses {
             let Some((node, member)) = self.rows.get_mut(reported.index as usize) else { continue };
-            let address = Some(reported.value.clone()).filter(|address| !address.is_empty());
+            let address = if reported.value.is_empty() { None } else { Some(reported.value.clone()) };
             if is_printable(&reported.value, PONG_ADDRESS_CHARS) && member.profile.address != address {
                 member.profile.address = address;
                 fx.store_profile(**node, member);
             }
         }
-    }
-
-    /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing. In a
-    /// suspect round and after a goodbye, only members that are up are paid.
-    fn pay(&mut self, fx: &mut Effects) {
-        let suspect = self.settle.report.guard_result.is_suspect();
-        let (level, settled) = (self.meta.level, self.meta.settled);
-        // A policy may pay for `unknown`, which normally is the fault of the supers.
-        let is_away = move |member: &Member| level >= FeatureLevel::FIVE && member.is_excused_by_goodbye(settled);
-        let is_included = move |member: &Member| {
-            member.hot.queue_state != QueueState::Outdated
-                && member.retirement().is_none()
-                && !is_away(member)
-                && (!suspect || member.hot.presence == Presence::Up)
-        };
-        let answer =
-            match self.check_answer(self.reward.row.active, &self.settle.reward.answer, guardrails::check_reward) {
-                Ok(Some(answer)) => answer,
-                Ok(None) => return self.record.points.resize(self.rows.len(), 0),
-                Err(fault) => {
-                    self.record.points.resize(self.rows.len(), 0);
-                    return self.set_fault(Slot::Reward, fault);
-                }
-            };
-        let columns = answer.columns;
-        for ((_, member), (points, reason)) in self.rows.iter_mut().zip(columns.points.iter().zip(&columns.reasons)) {
-            let is_included = is_included(member);
-            let requested = Points(if is_included { *points } else { 0 });
-            let granted = match requested {
-                Points(0) => Points::ZERO,
-                Points(1..) if !member.hot.standing.is_paid() => Points::ZERO,
-                Points(1..) => self.meta.issue(&mut member.hot, requested),
-                Points(..0) => Points::ZERO.minus(self.meta.take(&mut member.hot, Points::ZERO.minus(requested))),
-            };
-            if is_away(member) {
-                self.record.note_away(member);
-            }
-            self.record.note_payment(member, is_included, requested, granted);
-            self.record.clamped += u32::from(granted != requested);
-            self.record.issued = self.record.issued.plus(granted.max(Points::ZERO));
-            self.record.points.push(granted.0);
-            self.record.reasons.push(if is_included { *reason } else { 0 });
-        }
-        if guardrails::tariff_fits(&columns.tariff, &self.meta.settings) {
-            self.meta.tariff = columns.tariff;
-            self.meta.tariff_policy = Some(answer.policy);
-        } else {
-            self.record.clamped += 1;
-        }
-        let Self { rows, reward, .. } = self;
-        apply_memory_change(Slot::Reward, &mut reward.memory, &answer.memory_change, rows, is_included, fx);
     }
 
     /// Checks a slot's answer; `None` if no policy was called.
@@ -439,9 +400,8 @@ impl<'a> Settlement<'a> {
         check: Check<T>,
     ) -> Result<Option<CheckedAnswer<'a, T>>, Fault> {
         let policies = self.policies;
-        let Some((policy, row)) = policy.and_then(|digest| policies.get(&digest).map(|row| (digest, row))) else {
-            return Ok(None);
-        };
+        let Some(policy) = policy else { return Ok(None) };
+        let Some(row) = policies.get(&policy) else { return Ok(None) };
         let columns = match answer {
             Answer::Columns(columns) => columns,
             Answer::Fault(fault) => return Err(Fault::new(fault.kind, &fault.message)),

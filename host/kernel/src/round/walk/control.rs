@@ -32,8 +32,8 @@ pub(super) struct ControlPing {
     position: u32,
     nonce: u64,
     sent_us: u64,
-    /// When it was answered, µs; 0 = not answered.
-    answered_us: u64,
+    /// When it was answered, µs.
+    answered_us: Option<u64>,
 }
 
 /// How other members answered while one member was silent. If a member was silent at two pings, the result that comes
@@ -52,12 +52,17 @@ impl Walk {
     /// Whether nearly all expected followers (more than two thirds) were silent. Call this when the walk is over.
     pub fn lost_followers(&self) -> bool {
         let answered = |member: &ObservedMember| {
-            let mut pings = member.pings.iter().filter_map(|index| self.schedule.get(*index as usize));
+            let mut pings = member.pings.iter().flatten().filter_map(|index| self.schedule.get(*index as usize));
             pings.any(|ping| ping.state == PingState::Answered)
         };
-        let expected = self.members.iter().enumerate().filter(|(position, _)| self.expected.get(*position));
-        let (expected, seen) =
-            expected.fold((0, 0), |(all, seen), (_, member)| (all + 1, seen + usize::from(answered(member))));
+        let mut expected = 0;
+        let mut seen = 0;
+        for (position, member) in self.members.iter().enumerate() {
+            if self.expected.get(position) {
+                expected += 1;
+                seen += usize::from(answered(member));
+            }
+        }
         seen * ANSWER_SHARE < expected
     }
 
@@ -69,14 +74,16 @@ impl Walk {
     /// For a ping to an absent member that was expected to answer: when the answers of others are known, µs. `None` for
     /// all other pings.
     pub(super) fn silence_due_us(&self, ping: &ScheduledPing) -> Option<u64> {
-        let is_needed = ping.state == PingState::Absent && self.is_expected(ping.position);
-        is_needed.then(|| ping.sent_us.saturating_add(self.timing.timeout_us / 2))
+        if ping.state != PingState::Absent || !self.is_expected(ping.position) {
+            return None;
+        }
+        Some(ping.sent_us.saturating_add(self.timing.timeout_us / 2))
     }
 
     /// Sends control pings for members that have been silent for an eighth of their window.
     pub(super) fn send_control_pings(&mut self, now_us: u64, pings: &mut Vec<PingOut>) {
-        while let Some(ping) =
-            self.schedule.get(self.next_silence_check).filter(|_| self.next_silence_check < self.next).copied()
+        while self.next_silence_check < self.next
+            && let Some(ping) = self.schedule.get(self.next_silence_check).copied()
         {
             if ping.sent_us.saturating_add(self.timing.timeout_us / 8) > now_us {
                 return;
@@ -105,10 +112,10 @@ impl Walk {
             // Positions beyond the end of the queue give nonces that no scheduled ping has.
             let index = len.saturating_add(self.controls.len());
             let nonce = Draw::of(&self.secret, &self.open, index as u32, 0).nonces[0];
-            self.controls.push(ControlPing { position: position as u32, nonce, sent_us: now_us, answered_us: 0 });
+            self.controls.push(ControlPing { position: position as u32, nonce, sent_us: now_us, answered_us: None });
             // A member without a stream is silent as well, so it counts as pinged although no ping is sent.
             let attached = self.members.get(position).is_some_and(|member| member.attached);
-            if let Some(node) = self.queue.get(position).filter(|_| attached) {
+            if attached && let Some(node) = self.queue.get(position) {
                 pings.push(PingOut { node: *node, nonce });
             }
         }
@@ -119,33 +126,37 @@ impl Walk {
     pub(super) fn note_control_answer(&mut self, node: &NodeId, nonce: u64, at_us: u64) -> bool {
         let position = self.queue.binary_search(node).ok();
         let control = self.controls.iter_mut().rev().find(|control| control.nonce == nonce);
-        let Some(control) = control.filter(|control| position == Some(control.position as usize)) else { return false };
-        let is_first = control.answered_us == 0;
-        if is_first {
-            control.answered_us = at_us.max(1);
+        let Some(control) = control else { return false };
+        if position != Some(control.position as usize) || control.answered_us.is_some() {
+            return false;
         }
-        is_first
+        control.answered_us = Some(at_us);
+        true
     }
 
     /// Checks whether enough other members answered while a member was silent.
     pub(super) fn evaluate_silence(&self, silent: &ScheduledPing) -> Silence {
         let half_us = silent.sent_us.saturating_add(self.timing.timeout_us / 2);
-        let (mut pinged, mut answered) = (0, 0);
+        let mut pinged = 0;
+        let mut answered = 0;
         for answered_us in self.answers_since(silent) {
             pinged += 1;
             answered += usize::from(answered_us.is_some_and(|at_us| at_us <= half_us));
         }
-        match (pinged, answered) {
-            (0, _) => Silence::Alone,
-            _ if answered * ANSWER_SHARE >= pinged => Silence::Confirmed,
-            _ => Silence::Shared,
+        if pinged == 0 {
+            Silence::Alone
+        } else if answered * ANSWER_SHARE >= pinged {
+            Silence::Confirmed
+        } else {
+            Silence::Shared
         }
     }
 
     /// Answer times, µs, of the other expected members that were pinged in the first quarter of a silent member's
     /// window; `None` for those that did not answer.
     fn answers_since<'a>(&'a self, silent: &'a ScheduledPing) -> impl Iterator<Item = Option<u64>> + 'a {
-        let (from_us, to_us) = (silent.sent_us, silent.sent_us.saturating_add(self.timing.timeout_us / 4));
+        let from_us = silent.sent_us;
+        let to_us = from_us.saturating_add(self.timing.timeout_us / 4);
         let is_other = move |position: u32| position != silent.position && self.expected.get(position as usize);
         let past = self.schedule.get(..self.next).unwrap_or_default();
         let first = past.partition_point(|ping| ping.sent_us < from_us);
@@ -160,6 +171,6 @@ impl Walk {
         let controls = self.controls.get(first..).unwrap_or_default().iter();
         let controls = controls.take_while(move |control| control.sent_us <= to_us);
         let controls = controls.filter(move |control| is_other(control.position));
-        scheduled.chain(controls.map(|control| Some(control.answered_us).filter(|at_us| *at_us > 0)))
+        scheduled.chain(controls.map(|control| control.answered_us))
     }
 }

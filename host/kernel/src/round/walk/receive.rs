@@ -66,7 +66,9 @@ impl Walk {
             return self.receive_malformed(node);
         }
         let result = self.receive_answer(node, (pong.round, pong.term), pong.nonce, at_us, true);
-        if let (MessageResult::Accepted, Some(member)) = (result, self.member(node)) {
+        if result == MessageResult::Accepted
+            && let Some(member) = self.member(node)
+        {
             member.data = pong.data;
             member.address.clear();
             member.address.push_str(&pong.address);
@@ -130,11 +132,14 @@ impl Walk {
         else {
             return self.count_unsolicited(node, MessageResult::UnknownNonce);
         };
-        let index = member.pings.into_iter().find(|index| {
+        let index = member.pings.into_iter().flatten().find(|index| {
             let ping = self.schedule.get(*index as usize);
             ping.is_some_and(|m| m.nonce == nonce && !matches!(m.state, PingState::Waiting | PingState::Absent))
         });
-        let ping = index.filter(|_| is_current).and_then(|index| self.schedule.get_mut(index as usize));
+        let ping = match index {
+            Some(index) if is_current => self.schedule.get_mut(index as usize),
+            Some(_) | None => None,
+        };
         let Some(ping) = ping else {
             let is_control = is_current && is_pong && self.note_control_answer(node, nonce, at_us);
             return if is_control {

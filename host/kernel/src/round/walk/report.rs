@@ -39,7 +39,7 @@ impl Walk {
         };
         for (position, (member, node)) in self.members.iter().zip(self.queue.iter()).enumerate() {
             let at = position as u32;
-            let pings = member.pings.iter().filter_map(|index| self.schedule.get(*index as usize));
+            let pings = member.pings.iter().flatten().filter_map(|index| self.schedule.get(*index as usize));
             let (result, late) = combine_pings(pings);
             let (result, unconfirmed) = self.check_silence(position as u32, result);
             match result {
@@ -91,7 +91,7 @@ impl Walk {
         if result != PingState::Missed && !(result == PingState::Absent && expected) {
             return (result, false);
         }
-        let pings = member.pings.iter().filter_map(|index| self.schedule.get(*index as usize));
+        let pings = member.pings.iter().flatten().filter_map(|index| self.schedule.get(*index as usize));
         let silences = pings.filter(|ping| ping.state == result).map(|ping| self.evaluate_silence(ping));
         match silences.min() {
             Some(Silence::Shared) => (result, true),
@@ -112,7 +112,11 @@ impl Walk {
 /// together are void, because one delay of this super may have caused both. An answer and a void ping count as
 /// answered.
 pub(super) fn combine_pings<'a>(pings: impl Iterator<Item = &'a ScheduledPing>) -> (PingState, bool) {
-    let (mut missed, mut void, mut absent, mut answered, mut late) = (false, false, false, false, false);
+    let mut missed = false;
+    let mut void = false;
+    let mut absent = false;
+    let mut answered = false;
+    let mut late = false;
     for ping in pings {
         match ping.state {
             PingState::Missed => {
@@ -124,12 +128,16 @@ pub(super) fn combine_pings<'a>(pings: impl Iterator<Item = &'a ScheduledPing>) 
             PingState::Void | PingState::Waiting | PingState::Live => void = true,
         }
     }
-    let result = match (missed, void, absent, answered) {
-        (true, ..) => PingState::Missed,
-        (false, true, true, _) | (false, true, false, false) => PingState::Void,
-        (false, false, true, _) => PingState::Absent,
-        (false, _, false, true) => PingState::Answered,
-        (false, false, false, false) => PingState::Void,
+    let result = if missed {
+        PingState::Missed
+    } else if absent && void {
+        PingState::Void
+    } else if absent {
+        PingState::Absent
+    } else if answered {
+        PingState::Answered
+    } else {
+        PingState::Void
     };
     (result, late)
 }

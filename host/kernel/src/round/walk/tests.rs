@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::report::combine_pings;
 use super::*;
-use crate::base::limits::UNSOLICITED_MESSAGES;
+use crate::base::limits::{UNSOLICITED_MESSAGES, VOID_LAG_DIVISOR};
 use crate::round::{Indexed, PartialReport, draw, fact};
 use crate::{ProtocolVersion, RoundId, Term};
 

@@ -19,10 +19,14 @@ impl State {
     /// Whether the ban policy is called for the report of the next round. In a suspect round it is called only if a
     /// suspended member has answered.
     pub(crate) fn calls_ban_policy(&self, report: &Report) -> bool {
-        let mut members = self.queued().enumerate();
-        !report.guard_result.is_suspect()
-            || self.has_level(FeatureLevel::FIVE)
-                && members.any(|(at, (_, member))| is_suspended_and_up(member, report.presence(at)))
+        if !report.guard_result.is_suspect() {
+            return true;
+        }
+        if !self.has_level(FeatureLevel::FIVE) {
+            return false;
+        }
+        let mut members = self.queued().map(|(_, member)| member).enumerate();
+        members.any(|(at, member)| is_suspended_and_up(member, report.presence(at)))
     }
 }
 

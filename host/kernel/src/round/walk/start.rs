@@ -1,0 +1,112 @@
+//! The inputs of a walk, and the functions that read them from the state.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::members::Hot;
+use crate::round::merge::bit;
+use crate::round::{Bits, OpenRound};
+use crate::{Digest, NodeId, Seat, Settings, State};
+
+/// The durations of a round that a walk needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// *I*, the interval between rounds, µs.
+    pub interval_us: u64,
+    /// *T*, the time for an answer, µs.
+    pub timeout_us: u64,
+    /// Share of members that get a second ping, basis points.
+    pub second_ping_bp: u64,
+}
+
+impl Timing {
+    /// The durations in the settings.
+    pub fn of(settings: &Settings) -> Self {
+        Self {
+            interval_us: settings.interval_ms.saturating_mul(1_000),
+            timeout_us: settings.timeout_ms().saturating_mul(1_000),
+            second_ping_bp: settings.second_ping_bp,
+        }
+    }
+
+    /// All pings are due before this time, µs after the start of the walk.
+    pub(super) const fn span_us(&self) -> u64 {
+        self.interval_us.saturating_sub(self.timeout_us)
+    }
+
+    /// If this super is delayed by more than this time, µs, the affected pings are void.
+    pub(super) const fn void_lag_us(&self) -> u64 {
+        self.timeout_us / VOID_LAG_DIVISOR
+    }
+}
+
+/// The inputs of a walk. Times in µs are from one monotonic clock of the caller; its zero does not matter.
+#[derive(Clone, Debug)]
+pub struct WalkStart {
+    /// `id#genesis`.
+    pub cluster: String,
+    /// The leader's message that opened the round.
+    pub open: OpenRound,
+    /// This super's seat.
+    pub seat: Seat,
+    /// The queue after the settlement of `open.base`.
+    pub queue: Arc<[NodeId]>,
+    /// From the active settings.
+    pub timing: Timing,
+    /// Random, and used for this walk only.
+    pub secret: [u8; 16],
+    /// Start of the walk, µs.
+    pub now_us: u64,
+    /// Lag with which the walk starts, µs: the larger of the delay in opening the round (leader only) and the lag that
+    /// no settled report contains yet
+    /// ([`Availability::pending_lag_us`](crate::round::opening::Availability::pending_lag_us)).
+    pub initial_lag_us: u64,
+    /// When this super began to accept followers, ms since 1970.
+    pub open_since_ms: u64,
+    /// Whether this super already accepted followers before the walk started. If it stops accepting them during the
+    /// round, it sends no report.
+    pub was_open_at_start: bool,
+    /// Whether nearly all followers were silent in the previous walk, so that this super may have been cut off
+    /// ([`Availability::lost_followers`](crate::round::opening::Availability::lost_followers)).
+    pub was_cut_off: bool,
+    /// Time over which its followers spread their reconnects, ms.
+    pub spread_ms: u64,
+    /// Data that arrived after the previous walk's partial report ([`Walk::carry`](super::Walk::carry)).
+    pub carry: Carry,
+    /// Members that are expected to answer this super: see [`expected_members`]. Empty = none.
+    pub expected: Bits,
+    /// Digest of points, standings and wallets after the settlement of `open.base`: see [`holdings_digest_after`].
+    pub holdings_digest: Option<Digest>,
+}
+
+/// Data that arrived after a walk's partial report and belongs in the next one.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Carry {
+    /// Members that asked to return from a suspension.
+    pub return_requests: BTreeSet<NodeId>,
+    /// Handshakes refused because of load.
+    pub refused: u32,
+}
+
+/// Members that are expected to answer the super on this seat. They were up in the last trusted round in which they
+/// could be observed, and this super was among those that pinged them last.
+pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
+    let mut expected = Bits::zeros(queue.len());
+    for (position, node) in queue.iter().enumerate() {
+        let was_here = |hot: &Hot| hot.trusted_up && hot.last_pinged_by & bit(seat) != 0;
+        // A round may open before the round before it is settled.
+        if state.members.get(node).is_some_and(|member| was_here(&member.hot) && !state.expects_maintenance(member, 2))
+        {
+            expected.set(position);
+        }
+    }
+    expected
+}
+
+/// The digest of points, standings and wallets after the settlement of a round's base. `None` if a later settlement is
+/// applied, or if the cluster's feature level is below 1.
+pub fn holdings_digest_after(state: &State, open: &OpenRound) -> Option<Digest> {
+    if state.meta.settled == open.base { state.meta.holdings_digest } else { None }
+}
