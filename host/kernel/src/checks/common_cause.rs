@@ -6,6 +6,8 @@
 //! - measure more than half of the time that failed, and clearly more than they usually do. An origin that stops, or a
 //!   clock that is slightly wrong, pushes members over the limit one by one, so the first ones fail alone.
 //!
+//! A service that does not reply says nothing about the replies of others, so it is left out when these are compared.
+//!
 //! Healthy services are at most half as old as the limit allows, or usually that old. So neither their age nor their
 //! distance explains the failure of another one.
 
@@ -92,17 +94,21 @@ pub(crate) struct Evidence<'a> {
     views: BTreeMap<Seat, View>,
     /// Number of services in the queue that were working; 0 if no check has failed.
     working: usize,
+    /// Number of those that failed without a reply at any super.
+    unanswered: usize,
 }
 
 impl<'a> Evidence<'a> {
     pub(crate) fn gather(state: &'a State, checks: &'a CheckReport) -> Self {
         let row = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
-        let mut evidence = Self { state, checks, reasons, views: BTreeMap::new(), working: 0 };
+        let mut evidence = Self { state, checks, reasons, views: BTreeMap::new(), working: 0, unanswered: 0 };
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
             let members = state.queued().map(|(_, member)| member).enumerate();
             let working: Vec<usize> = members.filter(|(_, member)| was_working(member)).map(|(at, _)| at).collect();
+            let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !has_wrong_reply(checks, at);
             evidence.working = working.len();
+            evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
             for (seat, columns) in &checks.seats {
                 let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
                 evidence.views.insert(*seat, view);
@@ -121,7 +127,7 @@ impl<'a> Evidence<'a> {
         }
         let round = self.state.meta.settled.next();
         let mut failure = stored.unwrap_or(Failure::new(round));
-        match self.witnesses(at, member).next() {
+        match self.deciding_failures(at, member).next() {
             Some((_, result)) if self.is_shared(at, member) => {
                 failure.add_shared(round, self.value_us(result).unwrap_or(0).unsigned_abs() / 1_000);
             }
@@ -137,14 +143,20 @@ impl<'a> Evidence<'a> {
         self.checks.failures(at).filter(move |(seat, _)| passed_by == 0 || seat.is_in(passed_by))
     }
 
-    /// Whether every witness that can compare the member with others shows a common cause.
+    /// The failed checks that are compared with those of other services: the witnesses, or all if there is none.
+    pub(super) fn deciding_failures(&self, at: usize, member: &Member) -> impl Iterator<Item = (Seat, CheckResult)> {
+        let seats = if self.witnesses(at, member).next().is_some() { member.hot.passed_by } else { 0 };
+        self.checks.failures(at).filter(move |(seat, _)| seats == 0 || seat.is_in(seats))
+    }
+
+    /// Whether every deciding super that can compare the member with others shows a common cause.
     fn is_shared(&self, at: usize, member: &Member) -> bool {
         let answers =
-            self.witnesses(at, member).filter_map(|(seat, result)| self.is_common_at(seat, at, member, result));
+            self.deciding_failures(at, member).filter_map(|(seat, result)| self.is_common_at(seat, at, member, result));
         if let Some(is_shared) = answers.reduce(|one, other| one && other) {
             return is_shared;
         }
-        let Some((_, result)) = self.witnesses(at, member).next() else { return false };
+        let Some((_, result)) = self.deciding_failures(at, member).next() else { return false };
         let mut all = Resemblance::default();
         for seat in self.views.keys() {
             let one = self.compare_at(*seat, at, member, result);
@@ -153,7 +165,8 @@ impl<'a> Evidence<'a> {
             all.changed += one.changed;
         }
         // If the only service that was working fails, then all do.
-        all.is_common().unwrap_or(self.working == 1 && was_working(member) && has_passed_before(member))
+        let left_out = if result.verdict.is_by_component() { self.unanswered } else { 0 };
+        all.is_common().unwrap_or(self.working - left_out == 1 && was_working(member) && has_passed_before(member))
     }
 
     /// Whether the checks of one super show a common cause of a failure; `None` if it checked no other working service.
@@ -177,6 +190,9 @@ impl<'a> Evidence<'a> {
     fn compare(&self, view: &View, usual: Option<&UsualTimes>, failed: CheckResult) -> Resemblance {
         let alike = view.failed.get(&self.symptom(failed)).map_or(&[][..], Vec::as_slice);
         let mut resemblance = Resemblance { others: view.services, failing: alike.len(), changed: 0 };
+        if failed.verdict.is_by_component() {
+            resemblance.others -= view.failed.get(&Symptom::NoReply).map_or(0, Vec::len);
+        }
         let count_changed = |measure, time_us: i64, usual_us: u64| {
             let unusual_us = usual_us.saturating_add(usual_us / UNUSUAL_DIVISOR);
             let times = view.measured.get(&measure).map_or(&[][..], Vec::as_slice);
@@ -260,6 +276,11 @@ impl<'a> Evidence<'a> {
         let duration_us = median(&mut durations)?.unsigned_abs();
         Some(UsualTimes { seat, value_us: median(&mut values).unwrap_or(0).unsigned_abs(), duration_us })
     }
+}
+
+/// Whether the component failed a reply of the member at a position, at any super.
+pub(super) fn has_wrong_reply(checks: &CheckReport, at: usize) -> bool {
+    checks.failures(at).any(|(_, result)| result.verdict.is_by_component())
 }
 
 /// Whether a member's results say something about the others.

@@ -1,6 +1,6 @@
 //! What the checks of a round show about a member's place in the [pool](super::pool).
 
-use super::common_cause::{Evidence, Symptom};
+use super::common_cause::{Evidence, Symptom, has_wrong_reply};
 use super::damping::Damping;
 use super::report::CheckReport;
 use super::result::{CheckOutcome, CheckResult};
@@ -16,7 +16,9 @@ pub(super) enum Finding {
     /// It was working, and fails together with most others.
     Shared(Symptom),
     /// It failed together with most others, and these have recovered.
-    CatchingUp,
+    CatchingUp {
+        has_reply: bool,
+    },
     /// It failed alone, or is to blame for its silence.
     Failed {
         has_reply: bool,
@@ -35,16 +37,17 @@ impl Finding {
         if outcome == CheckOutcome::Failed
             && let Some(failure) = evidence.failure(at, member)
         {
-            if let Some((_, result)) = evidence.witnesses(at, member).next()
+            if let Some((_, result)) = evidence.deciding_failures(at, member).next()
                 && failure.is_shared()
                 && !failure.is_own
             {
                 return Self::Shared(evidence.symptom(result));
             }
+            let has_reply = has_wrong_reply(checks, at);
             if failure.common_cause_until(report.round).is_some() && !failure.is_own {
-                return Self::CatchingUp;
+                return Self::CatchingUp { has_reply };
             }
-            return Self::Failed { has_reply: checks.failures(at).any(|(_, result)| result.verdict.is_by_component()) };
+            return Self::Failed { has_reply };
         }
         if report.presence(at) == Presence::Down && !report.guard_result.is_suspect() {
             return Self::Failed { has_reply: false };
@@ -72,9 +75,9 @@ impl Finding {
     /// Whether the component could judge a reply of the service.
     pub(super) fn has_reply(self) -> bool {
         match self {
-            Self::Passed(_) | Self::CatchingUp => true,
+            Self::Passed(_) => true,
             Self::Shared(symptom) => symptom != Symptom::NoReply,
-            Self::Failed { has_reply } => has_reply,
+            Self::CatchingUp { has_reply } | Self::Failed { has_reply } => has_reply,
             Self::Gone | Self::NoResult => false,
         }
     }
@@ -83,7 +86,7 @@ impl Finding {
     pub(super) fn damping(self, before: Option<Damping>, round: RoundId) -> Option<Damping> {
         match self {
             Self::Passed(_) => Damping::after_pass(before, round),
-            Self::Shared(_) | Self::CatchingUp => Damping::after_shared_failure(before),
+            Self::Shared(_) | Self::CatchingUp { .. } => Damping::after_shared_failure(before),
             Self::Failed { .. } => Damping::after_own_failure(before),
             Self::Gone | Self::NoResult => before,
         }

@@ -212,7 +212,7 @@ impl State {
             let last_place = match finding {
                 Finding::Passed(ip) => Some(Listing::current(*ip)),
                 Finding::Shared(_)
-                | Finding::CatchingUp
+                | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
                 | Finding::Gone
                 | Finding::NoResult => data.listing.or(data.withdrawn),
@@ -230,7 +230,7 @@ impl State {
                 Finding::NoResult => data.listing,
                 Finding::Passed(_)
                 | Finding::Shared(_)
-                | Finding::CatchingUp
+                | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
                 | Finding::Gone => None,
             };

@@ -30,26 +30,24 @@ crate::named_enum! {
     #[cbor(index_only)]
     pub enum ExcuseKind {
         #[n(1)]
-        Rejected = "rejected",
-        #[n(2)]
         NoResult = "no_result",
-        #[n(3)]
+        #[n(2)]
         Leaving = "leaving",
-        #[n(4)]
+        #[n(3)]
         Reconnecting = "reconnecting",
-        #[n(5)]
+        #[n(4)]
         CutOff = "cut_off",
-        #[n(6)]
+        #[n(5)]
         Outage = "outage",
-        #[n(7)]
+        #[n(6)]
         OtherSuper = "other_super",
-        #[n(8)]
+        #[n(7)]
         CommonCause = "common_cause",
-        #[n(9)]
+        #[n(8)]
         Patience = "patience",
-        #[n(10)]
+        #[n(9)]
         SuspectRound = "suspect_round",
-        #[n(11)]
+        #[n(10)]
         Maintenance = "maintenance",
     }
 }
@@ -88,7 +86,7 @@ pub(super) struct Circumstances<'a> {
 
 /// Judges the member at a position of the report.
 pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Blame {
-    use ExcuseKind::{CommonCause, CutOff, Leaving, NoResult, OtherSuper, Outage, Patience, Reconnecting, Rejected};
+    use ExcuseKind::{CommonCause, CutOff, Leaving, NoResult, OtherSuper, Outage, Patience, Reconnecting};
     let Circumstances { state, report, grace, .. } = *round;
     let allows = |kind| round.without != Some(kind);
     let excused = |kind, until| Blame { presence: Presence::Unknown, excuse: Some(Excuse { kind, until }) };
@@ -99,9 +97,6 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     }
     let is_absent = observation == Observation::NotSeen;
     let is_silent = is_absent || observation == Observation::NoAnswer;
-    if allows(Rejected) && pings.void != 0 && report.has_fact(at, fact::REJECTED) {
-        return excused(Rejected, None);
-    }
     if allows(NoResult) && (observation == Observation::Unobserved || is_silent && pings.void != 0) {
         return excused(NoResult, None);
     }
@@ -154,8 +149,9 @@ impl ExcuseKind {
     /// When it applies, as a clause that follows "because".
     pub const fn reason(self) -> &'static str {
         match self {
-            Self::Rejected => "a super had refused the node for load or for a limit",
-            Self::NoResult => "a super was delayed, did not report, or could not judge the service",
+            Self::NoResult => {
+                "a super was delayed, did not report, had refused the node for load or for a limit, or could not judge the service"
+            }
             Self::Leaving => {
                 "the node had said goodbye, its version was no longer accepted, or an operator had banned it"
             }
@@ -175,7 +171,6 @@ impl ExcuseKind {
     /// When it ends, as a phrase that follows "ends".
     pub const fn end(self) -> &'static str {
         match self {
-            Self::Rejected => "when the node may connect again",
             Self::NoResult => "with the next result",
             Self::Leaving | Self::Outage => "when the node leaves the queue, at the settlement",
             Self::Reconnecting => "with the super's grace period",
@@ -192,7 +187,7 @@ impl ExcuseKind {
 
     /// Whether it says that the supers may have caused a member's silence.
     pub const fn doubts_silence(self) -> bool {
-        matches!(self, Self::Rejected | Self::NoResult | Self::Reconnecting | Self::CutOff | Self::Outage)
+        matches!(self, Self::NoResult | Self::Reconnecting | Self::CutOff | Self::Outage)
     }
 
     /// Whether it excuses only failed checks.

@@ -109,6 +109,26 @@ fn mirrors_that_kept_up_stay_while_their_origin_stops_and_one_that_refuses_leave
 }
 
 #[test]
+fn a_mirror_that_refuses_does_not_outvote_those_behind_a_stopped_origin() {
+    for (members, expected) in [("AB", "B"), ("ABC", "BC")] {
+        let mut world = World::with_pool("enforce", members);
+        for _ in 0..5 {
+            assert!(!world.struck([refused(), measured(AGE, 31), measured(AGE, 31)]).contains(['B', 'C']));
+            assert_eq!(world.pool_state(), (expected.into(), Some(OldCause::AllFailed)));
+        }
+    }
+}
+
+#[test]
+fn a_super_that_fails_everybody_does_not_empty_the_pool_while_the_others_cannot_check() {
+    let mut world = World::with_pool("enforce", "ABC");
+    for _ in 0..5 {
+        world.check_by(&["vvv", "fff"]);
+        assert_eq!(world.pool_state(), ("ABC".into(), Some(OldCause::AllFailed)));
+    }
+}
+
+#[test]
 fn an_outage_that_begins_within_a_round_does_not_shrink_the_pool() {
     let mut world = World::with_pool("enforce", "ABCD");
     world.check_round("fffp");

@@ -70,7 +70,7 @@ fn silence_is_excused_while_the_supers_may_be_its_cause() {
     let mut refused = with_fact(checked(0, "-ppp"), fact::REJECTED);
     refused.void.set(0);
     world.settle_partial(refused);
-    assert_eq!(summary(&world), "unobserved unobserved rejected");
+    assert_eq!(summary(&world), "unobserved unobserved no_result");
 
     world.check_round("mppp");
     world.settle_partial(with_fact(checked(0, "mppp"), fact::UNCONFIRMED));
