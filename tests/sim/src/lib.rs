@@ -3,8 +3,8 @@
 //! declare maintenance. The network splits into partitions, drops packets, and delays, duplicates and reorders messages.
 //!
 //! An oracle knows the true state of all nodes and checks invariants after every event. No member gets a strike that it
-//! does not deserve, each member that answers and may be paid is paid, the pool lists exactly the services that work, and
-//! no super has or gives a wrong answer.
+//! does not deserve, each member that answers and may be paid is paid, a broken service is struck in time, the pool lists the
+//! services that serve best, people read what happened, and no super has or gives a wrong answer.
 //!
 //! Runs are deterministic: the same seed gives the same events in the same order. `cargo run --release --bin sim --
 //! --seeds 0..20000` runs many seeds and continues after failures; `--seed N` runs one and prints its events.
@@ -41,6 +41,7 @@ mod supers;
 mod world;
 
 pub use faults::{FaultKind, Script};
+pub use kernel::round::blame::ExcuseKind;
 use world::World;
 
 /// Simulated time, µs.
@@ -68,8 +69,10 @@ pub enum PlantedBug {
     /// The leader excuses a member's absence only if a super that pinged it last is in its grace period. Members that
     /// are still reconnecting after an earlier grace period count as down.
     ShortGrace,
-    /// Supers report every failed check as confirmed, so an outage of all services causes strikes at its ends.
-    ConfirmedFailures,
+    /// The leader excuses every failed check as if it had a common cause.
+    EndlessExcuse,
+    /// The leader reports members whose failed check is excused as up.
+    ExcusedAsUp,
     /// A follower loses its files at each restart, and then knows only the supers of its config.
     LostFiles,
     /// The cluster stays at feature level 5, whose rules for checks and the pool have known faults.
@@ -111,7 +114,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 13] = [
+    pub const FLAGS: [(&str, Self); 18] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -125,6 +128,11 @@ impl Scenario {
         ("--stopping-origin", Self::Scripted(Script::StoppingOrigin)),
         ("--goodbyes", Self::Scripted(Script::Goodbyes)),
         ("--full-supers", Self::Scripted(Script::FullSupers)),
+        ("--lone-fault", Self::Scripted(Script::LoneFault)),
+        ("--short-outages", Self::Scripted(Script::ShortOutages)),
+        ("--slow-uplink", Self::Scripted(Script::SlowUplink)),
+        ("--skewed-clock", Self::Scripted(Script::SkewedClock)),
+        ("--cut-super", Self::Scripted(Script::CutSuper)),
     ];
 
     /// Whether followers provide services, and checks are enforced.
@@ -151,6 +159,12 @@ pub struct Options {
     pub length_us: Micros,
     /// Whether owners set payout addresses, and the operator closes payouts, in addition to the scenario.
     pub closes_payouts: bool,
+    /// Number of followers in a script; 0 = eight.
+    pub members: usize,
+    /// Number of supers in a script; 0 = three.
+    pub supers: u8,
+    /// An excuse that the leader leaves out, to show which scenario needs it.
+    pub without: Option<ExcuseKind>,
 }
 
 #[derive(Clone, Debug)]

@@ -13,7 +13,8 @@
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
 //! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
-//! `--payouts` adds payouts to any of these.
+//! `--members` and `--supers` set the size of a script's cluster. `--payouts` adds payouts to any scenario, and
+//! `--without` takes one excuse out of the rules, such as `--without patience`.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -26,7 +27,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use sim::{Options, RunResult, Scenario, run_seed};
+use sim::{ExcuseKind, Options, RunResult, Scenario, run_seed};
 
 /// Number of seeds between two progress messages.
 const PROGRESS: u64 = 500;
@@ -44,23 +45,43 @@ fn main() -> ExitCode {
             options.closes_payouts = true;
             continue;
         }
+        if argument == "--without" {
+            let name = arguments.next().unwrap_or_default();
+            // The guard and the ban policy give the other excuses, so the merge cannot leave them out.
+            let kinds = ExcuseKind::ALL.into_iter();
+            let kinds = kinds.filter(|kind| !matches!(kind, ExcuseKind::SuspectRound | ExcuseKind::Maintenance));
+            options.without = kinds.clone().find(|kind| kind.name() == name);
+            if options.without.is_none() {
+                let names: Vec<_> = kinds.map(ExcuseKind::name).collect();
+                eprintln!("`--without` does not know the excuse `{name}`; use one of {}", names.join(", "));
+                return ExitCode::from(2);
+            }
+            continue;
+        }
         let value = match argument.as_str() {
-            "--seed" | "--seeds" | "--seconds" => arguments.next(),
+            "--seed" | "--seeds" | "--seconds" | "--members" | "--supers" => arguments.next(),
             _ => None,
         };
         match (argument.as_str(), value.as_deref().and_then(parse_range)) {
             ("--seed", Some(range)) => seed = Some(range.start),
             ("--seeds", Some(range)) => seeds = range,
             ("--seconds", Some(range)) => options.length_us = range.start.saturating_mul(sim::S),
+            ("--members", Some(range)) if (2..=250).contains(&range.start) => options.members = range.start as usize,
+            ("--supers", Some(range)) if (1..=5).contains(&range.start) => options.supers = range.start as u8,
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [{}] [--payouts] [--seconds N] [--seed N | --seeds A..B]",
+                     usage: sim [{}] [--members 2-250] [--supers 1-5] [--without EXCUSE] [--payouts] \
+                     [--seconds N] [--seed N | --seeds A..B]",
                     Scenario::FLAGS.map(|(flag, _)| flag).join(" | ")
                 );
                 return ExitCode::from(2);
             }
         }
+    }
+    if (options.members > 0 || options.supers > 0) && !matches!(options.scenario, Scenario::Scripted(_)) {
+        eprintln!("`--members` and `--supers` apply only to a script; add one, such as `--lone-fault`");
+        return ExitCode::from(2);
     }
     match seed {
         Some(seed) => run_one(seed, options),
@@ -171,7 +192,10 @@ fn repeat_command(seed: u64, options: Options) -> String {
     let seconds =
         if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
     let payouts = if options.closes_payouts { "--payouts " } else { "" };
-    format!("cargo run --release --bin sim -- {scenario}{payouts}{seconds}--seed {seed}")
+    let members = if options.members > 0 { format!("--members {} ", options.members) } else { String::new() };
+    let supers = if options.supers > 0 { format!("--supers {} ", options.supers) } else { String::new() };
+    let without = options.without.map(|kind| format!("--without {} ", kind.name())).unwrap_or_default();
+    format!("cargo run --release --bin sim -- {scenario}{members}{supers}{without}{payouts}{seconds}--seed {seed}")
 }
 
 /// For runs in which lossy paths are the only faults: prints how many turns followers missed, and how often one was

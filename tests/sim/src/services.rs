@@ -3,23 +3,26 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kernel::base::random::{Random, mix};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
 use kernel::checks::walk::CheckPlan;
-use kernel::{Digest, Ip};
+use kernel::{Digest, Ip, RoundId};
 
+use crate::Micros;
 use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::world::World;
-use crate::{MS, Micros};
 
 pub(crate) const RIGHT_CHECK: &[u8] = b"check right";
 /// A component that fails every service.
 pub(crate) const WRONG_CHECK: &[u8] = b"check wrong";
 /// The check compares the service's time with the super's clock, and allows this difference, ms.
 const OFFSET_MS: u64 = 100;
-/// A service copies from the origin once in this many rounds.
-const COPY_ROUNDS: u64 = 8;
+/// The clock of a healthy service is off by at most this, ms.
+const HEALTHY_OFFSET_MS: u64 = 20;
+/// A service copies from the origin once in this many rounds, so a healthy one reaches half of the age limit.
+pub(crate) const COPY_ROUNDS: u64 = MAX_AGE_ROUNDS / 2;
 /// The check allows a copy of this age.
 const MAX_AGE_ROUNDS: u64 = 12;
 pub(crate) const PORT: u16 = 123;
@@ -29,6 +32,27 @@ pub(crate) const REASONS: [&str; 3] = ["answered {number}", "clock is {micros} o
 const STATUS: u16 = 1;
 const OFFSET: u16 = 2;
 const AGE: u16 = 3;
+
+/// How a service is broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServiceFault {
+    Hangs,
+    RepliesWrongly,
+    Refuses,
+    /// Its copy is just older than the limit, and ages further.
+    IsStale,
+    /// It refuses in two of three rounds.
+    Flaps,
+}
+
+impl ServiceFault {
+    pub(crate) const ALL: [Self; 5] = [Self::Hangs, Self::RepliesWrongly, Self::Refuses, Self::IsStale, Self::Flaps];
+
+    /// Whether the service fails every check of a round.
+    pub(crate) const fn shows_in(self, round: RoundId) -> bool {
+        !matches!(self, Self::Flaps) || !round.0.is_multiple_of(3)
+    }
+}
 
 /// The current faults of services, and of the way to them. Faults can overlap, so each is counted.
 #[derive(Debug, Default)]
@@ -43,14 +67,25 @@ pub(crate) struct Services {
     pub(crate) ipv4_only: usize,
     /// For each super, whether each fault drops its packets. Otherwise its system says that it has no route.
     pub(crate) routes: BTreeMap<Id, Vec<bool>>,
-    /// For each follower, when each fault of its service began, and whether the service hangs.
-    pub(crate) broken: BTreeMap<usize, Vec<(Micros, bool)>>,
+    /// For each super, the time that its slow uplink adds to each check, in percent of the time limit.
+    pub(crate) slow_uplinks: BTreeMap<Id, u64>,
+    /// Whether a passed check reports the offset of the service's clock instead of its age.
+    pub(crate) reports_offsets: bool,
+    /// When a fault last began or ended that can hit many services, other than a super's lack of a route.
+    pub(crate) last_shared_fault_us: Micros,
+    /// For each follower, when each fault of its service began.
+    pub(crate) broken: BTreeMap<usize, Vec<(Micros, ServiceFault)>>,
 }
 
 impl Services {
-    /// Since when a follower's service has been broken, and whether it hangs.
-    pub(crate) fn fault_of(&self, follower: usize) -> Option<(Micros, bool)> {
+    /// Since when a follower's service has been broken, and how.
+    pub(crate) fn fault_of(&self, follower: usize) -> Option<(Micros, ServiceFault)> {
         self.broken.get(&follower)?.first().copied()
+    }
+
+    /// Whether a super cannot reach any service.
+    pub(crate) fn is_blind(&self, id: Id) -> bool {
+        self.routes.get(&id).is_some_and(|faults| !faults.is_empty())
     }
 }
 
@@ -66,40 +101,76 @@ impl World {
     }
 
     /// The result of a super's check that begins now.
-    pub(crate) fn check_service(&mut self, id: Id, follower: usize, host: &Host, plan: &CheckPlan) -> CheckResult {
+    pub(crate) fn check_service(
+        &mut self,
+        id: Id,
+        follower: usize,
+        host: &Host,
+        plan: &CheckPlan,
+        round: RoundId,
+    ) -> CheckResult {
         let drops_packets = self.services.routes.get(&id).and_then(|faults| faults.first().copied());
-        let hangs = self.services.fault_of(follower).map(|(_, hangs)| hangs);
+        let fault = self.services.fault_of(follower).map(|(_, fault)| fault).filter(|fault| fault.shows_in(round));
         if drops_packets == Some(false) {
             return Verdict::from(HostReason::NoRoute).into();
         }
-        if drops_packets == Some(true) || hangs == Some(true) {
+        let uplink_percent = self.services.slow_uplinks.get(&id).copied().unwrap_or(0);
+        let usual_us = plan.timeout_us * (self.distance_percent(follower) + uplink_percent) / 100;
+        let duration_us = usual_us + self.random.below(plan.timeout_us / 20);
+        if drops_packets == Some(true) || fault == Some(ServiceFault::Hangs) || duration_us >= plan.timeout_us {
             self.count("checks timed out");
             let verdict = HostReason::Timeout.with(plan.timeout_us as i64);
             return CheckResult { verdict, duration_us: plan.timeout_us as u32 };
         }
-        let duration_us = self.random.between(MS, 50 * MS) as u32;
-        if matches!(host, Host::Ip(Ip::V6(_))) && follower < self.services.ipv4_only {
+        let duration_us = duration_us as u32;
+        let lacks_family = matches!(host, Host::Ip(Ip::V6(_))) && follower < self.services.ipv4_only;
+        if lacks_family || matches!(fault, Some(ServiceFault::Refuses | ServiceFault::Flaps)) {
             self.count("checks refused");
             return CheckResult { verdict: HostReason::Refused.with(PORT.into()), duration_us };
         }
         let is_wrong = plan.policy == Digest::of_policy(Digest::of(WRONG_CHECK), Digest::of(b"{}"));
-        let (offset_ms, age_us) = (self.supers[usize::from(id)].clock_offset_ms, self.age_us(follower));
-        let (passes, reason, value) = if is_wrong || hangs.is_some() || self.services.origin > 0 {
-            (false, STATUS, 404)
-        } else if offset_ms.unsigned_abs() > OFFSET_MS {
-            (false, OFFSET, offset_ms * 1_000)
-        } else {
-            (age_us <= MAX_AGE_ROUNDS * self.interval_us, AGE, age_us as i64)
-        };
+        let offset_ms = self.supers[usize::from(id)].clock_offset_ms + self.offset_ms(follower);
+        let age_us = self.age_us(follower);
+        let is_fresh = age_us <= MAX_AGE_ROUNDS * self.interval_us;
+        let is_on_time = offset_ms.unsigned_abs() <= OFFSET_MS;
+        let (passes, reason, value) =
+            if is_wrong || fault == Some(ServiceFault::RepliesWrongly) || self.services.origin > 0 {
+                (false, STATUS, 404)
+            } else if !is_on_time || is_fresh && self.services.reports_offsets {
+                (is_on_time, OFFSET, offset_ms * 1_000)
+            } else {
+                (is_fresh, AGE, age_us as i64)
+            };
         self.count(if passes { "checks passed" } else { "checks failed" });
         let outcome = if passes { CheckOutcome::Passed } else { CheckOutcome::Failed };
         CheckResult { verdict: Verdict { outcome, reason, value }, duration_us }
     }
 
-    /// The time since a service last copied from the origin. Each does so at another moment of the same period.
+    /// Random numbers that are the same at each call, for one property of a service.
+    fn property(&self, follower: usize, property: u64) -> Random {
+        Random::new(mix(mix(self.seed) ^ mix(follower as u64 * 8 + property)))
+    }
+
+    /// The shortest check of a healthy service, in percent of the time limit. With jitter, the longest takes half of the
+    /// limit. In every third run, all services are far.
+    fn distance_percent(&self, follower: usize) -> u64 {
+        let nearest = if self.seed.is_multiple_of(3) { 33 } else { 1 };
+        self.property(follower, 0).between(nearest, 46)
+    }
+
+    fn offset_ms(&self, follower: usize) -> i64 {
+        self.property(follower, 1).below(2 * HEALTHY_OFFSET_MS + 1) as i64 - HEALTHY_OFFSET_MS as i64
+    }
+
+    /// The age of a service's copy. With even seeds, each service copies at another moment of the same period. With odd
+    /// seeds, all copy together, as from an origin that publishes rarely.
     fn age_us(&self, follower: usize) -> Micros {
+        if let Some((since_us, ServiceFault::IsStale)) = self.services.fault_of(follower) {
+            return MAX_AGE_ROUNDS * self.interval_us + 1 + self.now_us - since_us;
+        }
         let (period_us, stop) = (COPY_ROUNDS * self.interval_us, &self.services.origin_stop);
-        let phase_us = period_us * follower as u64 / self.followers.len() as u64;
+        let is_staggered = self.seed.is_multiple_of(2);
+        let phase_us = if is_staggered { period_us * follower as u64 / self.followers.len() as u64 } else { 0 };
         let last_copy_us = |before_us: Micros| before_us.saturating_sub((before_us + phase_us) % period_us);
         let tried_us = last_copy_us(self.now_us);
         self.now_us - if stop.contains(&tried_us) { last_copy_us(stop.start) } else { tried_us }

@@ -1,6 +1,6 @@
 //! Short simulations. `long` has the runs with many seeds, and the other deliberate bugs.
 
-use sim::{Options, PlantedBug, RunResult, S, Scenario, Script, run_seed};
+use sim::{ExcuseKind, Options, PlantedBug, RunResult, S, Scenario, Script, run_seed};
 
 /// Runs a seed, which must keep all invariants.
 fn check(options: Options) -> RunResult {
@@ -73,6 +73,58 @@ fn full_supers_make_room_for_every_member() {
     check_script(Script::FullSupers, &[("followers displaced", 0)]);
 }
 
+/// A script with a small cluster, which runs faster.
+fn small(script: Script, members: usize, supers: u8) -> Options {
+    Options { scenario: Scenario::Scripted(script), members, supers, ..Options::default() }
+}
+
+#[test]
+fn each_kind_of_broken_service_is_struck_among_healthy_ones() {
+    for seed in 0..5 {
+        let result = run_seed(seed, small(Script::LoneFault, 2, 1));
+        assert_eq!(result.violation, None, "seed {seed}");
+        assert!(result.counts.contains_key("broken alone and struck"), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_slow_uplink_and_a_skewed_clock_cause_no_strike() {
+    for script in [Script::SlowUplink, Script::SkewedClock] {
+        let counts = check(small(script, 10, 1)).counts;
+        assert!(counts.get("failures excused") > Some(&5), "{script:?}: {counts:#?}");
+    }
+}
+
+#[test]
+fn every_excuse_has_a_scenario_that_needs_it() {
+    let failovers = Options { scenario: Scenario::Failovers, length_us: 40 * S, ..Options::default() };
+    for kind in ExcuseKind::ALL {
+        let (options, seed, expected) = match kind {
+            ExcuseKind::NoResult => (small(Script::BlindSupers, 3, 1), 2, "was up, and is down"),
+            ExcuseKind::Leaving => (small(Script::FullSupers, 4, 1), 0, "said goodbye, and counts as down"),
+            ExcuseKind::Reconnecting => (failovers, 0, "was up, and is down"),
+            ExcuseKind::CutOff => (small(Script::CutSuper, 2, 1), 0, "had resumed, and got a strike"),
+            ExcuseKind::Outage => (small(Script::Goodbyes, 4, 3), 2, "said goodbye, and counts as down"),
+            ExcuseKind::OtherSuper => (small(Script::TwoFamilies, 8, 3), 0, "was up, and is down"),
+            ExcuseKind::CommonCause => (small(Script::StoppingOrigin, 3, 1), 0, "was up, and is down"),
+            ExcuseKind::Patience => (small(Script::ShortOutages, 3, 1), 0, "was up, and is down"),
+            // The guard and the ban policy give these, so the merge cannot leave them out.
+            ExcuseKind::SuspectRound | ExcuseKind::Maintenance => continue,
+        };
+        assert_eq!(run_seed(seed, options).violation, None, "with {kind}");
+        let violation = run_seed(seed, Options { without: Some(kind), ..options }).violation.unwrap_or_default();
+        assert!(violation.contains(expected), "without {kind}: {violation}");
+    }
+}
+
+#[test]
+fn the_oracle_detects_an_endless_excuse_and_an_excused_member_that_is_shown_as_up() {
+    for (bug, expected) in [(PlantedBug::EndlessExcuse, "got no strike"), (PlantedBug::ExcusedAsUp, "did not serve")] {
+        let violation = run_seed(0, Options { bug, ..small(Script::LoneFault, 3, 1) }).violation.unwrap_or_default();
+        assert!(violation.contains(expected), "{bug:?}: {violation}");
+    }
+}
+
 #[test]
 fn rare_cases_of_the_scripts_keep_all_invariants() {
     // All listings move in one round; a member is displaced just after its other super has died.
@@ -87,7 +139,7 @@ fn the_oracle_detects_the_faults_of_feature_level_5() {
     for (script, fault) in [
         (Script::BlindSupers, "failed and passed nowhere, but is listed"),
         (Script::TwoFamilies, "works, but is not listed"),
-        (Script::StoppingOrigin, "was up, and is down in round"),
+        (Script::StoppingOrigin, "kept up with the stopped origin, but is not listed"),
     ] {
         let options =
             Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };

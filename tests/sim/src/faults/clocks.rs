@@ -35,7 +35,7 @@ impl World {
         self.set_all_clocks(0);
     }
 
-    fn set_clock(&mut self, id: Id, offset_ms: i64) {
+    pub(super) fn set_clock(&mut self, id: Id, offset_ms: i64) {
         self.log_event(|_| format!("the clock of super {id} is off by {offset_ms} ms"));
         self.supers[usize::from(id)].clock_offset_ms = offset_ms;
         if let Some(real) = &self.real {

@@ -11,6 +11,9 @@ use crate::{MS, Micros};
 impl World {
     /// Marks a follower as faulty. The oracle then does not expect that it is up.
     pub(crate) fn mark_faulty(&mut self, at: usize) {
+        if self.followers[at].fault_count > 0 {
+            self.oracle.strikes.note_second_fault(at);
+        }
         let follower = &mut self.followers[at];
         follower.fault_count += 1;
         (follower.healthy_since_us, follower.restarted_us, follower.goodbye) = (None, None, None);

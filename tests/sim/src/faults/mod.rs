@@ -16,7 +16,7 @@ use crate::net::NetworkQuality;
 use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::real::MembershipChange;
-use crate::services::{RIGHT_CHECK, WRONG_CHECK};
+use crate::services::{RIGHT_CHECK, ServiceFault, WRONG_CHECK};
 use crate::supers::ProcessState;
 use crate::world::{Event, World};
 use crate::{MS, Micros, Options, S, Scenario, policies};
@@ -62,7 +62,7 @@ pub enum FaultKind {
     Outage,
     /// A super's address drops the packets of all followers, while the other supers reach it.
     DroppedPackets,
-    /// A follower's service hangs, or gives wrong replies.
+    /// A follower's service has a [`ServiceFault`].
     BrokenService,
     /// All services give wrong replies.
     BrokenOrigin,
@@ -72,6 +72,10 @@ pub enum FaultKind {
     NoRoute,
     /// The origin stops, so the copies of its mirrors age.
     StoppedOrigin,
+    /// A super's uplink is so slow that the checks of far services time out.
+    SlowUplink,
+    /// A super's clock is off by nearly as much as the check allows.
+    SkewedClock,
     /// A follower is asked to stop, has all the time that it needs for its goodbye, and stays off.
     Stop,
     /// An owner replaces the key of a follower.
@@ -131,6 +135,8 @@ impl FaultKind {
             Self::WrongCheck => "wrong checks",
             Self::NoRoute => "supers without route",
             Self::StoppedOrigin => "stopped origins",
+            Self::SlowUplink => "slow uplinks",
+            Self::SkewedClock => "skewed clocks",
             Self::Stop => "stops of followers",
             Self::NewKey => "requests for new keys",
             Self::Theft => "thefts",
@@ -164,6 +170,8 @@ pub(crate) struct Fault {
     follower: usize,
     /// Selects one of two variants of the kind, for example whether a path is cut in both directions.
     flag: bool,
+    /// How a service breaks; `None` if that is drawn when the fault begins.
+    service_fault: Option<ServiceFault>,
     /// Connections that a partition or a one-way cut interrupts.
     cuts: BTreeSet<(Id, Id)>,
 }
@@ -246,7 +254,9 @@ impl Plan {
             }
             Scenario::Scripted(script) => {
                 kinds.clear();
-                (supers, followers, interval_us) = (scripts::SUPERS, scripts::FOLLOWERS, S);
+                supers = if options.supers > 0 { options.supers } else { scripts::SUPERS };
+                followers = if options.members > 0 { options.members } else { scripts::FOLLOWERS };
+                interval_us = S;
                 (default_length_us, recovery_rounds) = (script.end_us(), 25);
             }
         }
@@ -277,7 +287,7 @@ impl Plan {
             supers,
             followers,
             max_followers: if options.scenario == Scenario::Scripted(Script::FullSupers) {
-                followers / 2
+                followers.div_ceil(usize::from(supers).min(2))
             } else {
                 usize::MAX
             },
@@ -348,7 +358,7 @@ impl World {
         }
         length_us = length_us.min(self.plan.faults_end_us.saturating_sub(at_us)).max(MS);
         let at = self.random.below(self.followers.len() as u64) as usize;
-        Fault { kind, length_us, super_id: id, follower: at, flag: self.random.coin(), cuts }
+        Fault { kind, length_us, super_id: id, follower: at, flag: self.random.coin(), service_fault: None, cuts }
     }
 
     /// Begins a fault, and schedules its end and the next fault of the same kind.
@@ -366,7 +376,7 @@ impl World {
         self.count(name);
         self.log_event(|_| format!("{name}: super {id}, follower {at}, {} ms, {flag}", length_us / MS));
         if !kind.affects_followers() {
-            self.oracle.record_fault(self.now_us);
+            self.record_super_fault(kind);
         }
         match kind {
             FaultKind::Kill => self.crash(id, false, false),
@@ -394,10 +404,19 @@ impl World {
             FaultKind::DroppedPackets => self.drop_packets(id, true),
             FaultKind::BrokenService => {
                 self.mark_faulty(at);
-                self.services.broken.entry(at).or_default().push((self.now_us, flag));
+                let how = fault.service_fault.unwrap_or_else(|| self.random.one_of(&ServiceFault::ALL));
+                self.log_event(|_| format!("the service of follower {at}: {how:?}"));
+                self.services.broken.entry(at).or_default().push((self.now_us, how));
             }
             FaultKind::BrokenOrigin => self.services.origin += 1,
             FaultKind::StoppedOrigin => self.services.origin_stop = self.now_us..self.now_us + length_us,
+            FaultKind::SlowUplink => {
+                self.services.slow_uplinks.insert(id, self.random.between(55, 80));
+            }
+            FaultKind::SkewedClock => {
+                let offset_ms = self.random.between(85, 100) as i64;
+                self.set_clock(id, if flag { offset_ms } else { -offset_ms });
+            }
             FaultKind::WrongCheck => {
                 self.activate_check(WRONG_CHECK);
             }
@@ -426,6 +445,9 @@ impl World {
                 self.mark_faulty(at);
                 self.cut_path(at, id, (true, flag), true);
             }
+        }
+        if self.supers.iter().all(|sup| matches!(sup.process_state, ProcessState::Down { .. })) {
+            self.oracle.pool.note_outage(self.now_us);
         }
         self.oracle.active_faults += u32::from(!kind.affects_followers());
         self.schedule(self.now_us + length_us, Event::End(Box::new(fault)));
@@ -466,6 +488,10 @@ impl World {
                 return self.schedule(self.now_us + 3 * self.interval_us, Event::End(Box::new(fault)));
             }
             FaultKind::WrongCheck | FaultKind::StoppedOrigin => {}
+            FaultKind::SlowUplink => {
+                self.services.slow_uplinks.remove(&id);
+            }
+            FaultKind::SkewedClock => self.set_clock(id, 0),
             FaultKind::NoRoute => {
                 self.services.routes.entry(id).or_default().pop();
             }
@@ -483,7 +509,15 @@ impl World {
         }
         if !kind.affects_followers() {
             self.oracle.active_faults -= 1;
-            self.oracle.record_fault(self.now_us);
+            self.record_super_fault(kind);
+        }
+    }
+
+    /// Records that a fault began or ended that is not a follower's own.
+    fn record_super_fault(&mut self, kind: FaultKind) {
+        self.oracle.record_fault(self.now_us);
+        if kind != FaultKind::NoRoute {
+            self.services.last_shared_fault_us = self.now_us;
         }
     }
 

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use super::{Fault, FaultKind};
 use crate::raft::Id;
 use crate::random::Draw as _;
+use crate::services::ServiceFault;
 use crate::world::{Event, World};
-use crate::{Micros, S};
+use crate::{MS, Micros, S};
 
 pub(super) const SUPERS: u8 = 3;
 pub(super) const FOLLOWERS: usize = 8;
@@ -19,62 +20,92 @@ const FIRST_FAULT_US: Micros = 12 * S;
 pub enum Script {
     /// Services break while one super cannot check. Later no super can.
     BlindSupers,
-    /// Followers reach one super by IPv6, and some of them serve only IPv4. Supers and followers restart.
+    /// Followers reach one super by IPv6, and some of them serve only IPv4. Supers and followers restart. Later only
+    /// that super can check.
     TwoFamilies,
-    /// The origin stops, so its mirrors reach the age limit one by one. They also recover one by one.
+    /// The origin stops, so its mirrors reach the age limit one by one. They also recover one by one. In half
+    /// of the runs, one of them refuses connections meanwhile.
     StoppingOrigin,
     /// Followers stop while all supers are down, while they are paused, and while they have no majority.
     Goodbyes,
     /// The supers have a place for every follower, but not two. Followers leave and return.
     FullSupers,
+    /// One service breaks among healthy ones. Five seeds in a row give each [`ServiceFault`].
+    LoneFault,
+    /// All services fail three times, in outages that begin and end within rounds.
+    ShortOutages,
+    /// A super's uplink is slow, so that its checks of far services time out.
+    SlowUplink,
+    /// A super's clock is slightly wrong, which pushes some services over the limit of a check of their time.
+    SkewedClock,
+    /// A follower misses a ping and recovers. In the next round, the supers lose their network.
+    CutSuper,
 }
 
 impl Script {
     /// Time when its last fault has ended.
     pub(super) const fn end_us(self) -> Micros {
         match self {
-            Self::BlindSupers | Self::TwoFamilies | Self::StoppingOrigin | Self::FullSupers => 40 * S,
-            Self::Goodbyes => 56 * S,
+            Self::BlindSupers | Self::StoppingOrigin | Self::FullSupers => 40 * S,
+            Self::TwoFamilies => 45 * S,
+            Self::LoneFault | Self::ShortOutages | Self::SlowUplink | Self::SkewedClock => 40 * S,
+            Self::Goodbyes | Self::CutSuper => 56 * S,
         }
     }
 }
 
 impl World {
     pub(super) fn schedule_script(&mut self, script: Script) {
-        use FaultKind::{BrokenService, Kill, NoRoute, Pause, Restart, Stop, StoppedOrigin};
+        use FaultKind::{
+            BrokenOrigin, BrokenService, DroppedPackets, Kill, NoRoute, Pause, Restart, Stop, StoppedOrigin,
+        };
+        let (supers, followers) = (self.plan.supers, self.plan.followers);
         let start_us = FIRST_FAULT_US + self.random.below(S);
-        let (first_super, first_follower) = (self.random.below(SUPERS.into()) as Id, self.random.index(FOLLOWERS));
+        let (first_super, first_follower) = (self.random.below(supers.into()) as Id, self.random.index(followers));
         let fault = |kind, nth: u8, length_us| Fault {
             kind,
             length_us,
-            super_id: (first_super + nth) % SUPERS,
-            follower: (first_follower + usize::from(nth)) % FOLLOWERS,
+            super_id: (first_super + nth) % supers,
+            follower: (first_follower + usize::from(nth)) % followers,
             flag: false,
+            service_fault: None,
             cuts: BTreeSet::new(),
         };
         let (random, mut faults) = (&mut self.random, Vec::new());
         match script {
             Script::BlindSupers => {
-                faults.push((0, fault(NoRoute, 0, 26 * S)));
+                faults.push((0, Fault { flag: random.coin(), ..fault(NoRoute, 0, 26 * S) }));
                 for nth in 0..2 {
-                    let broken = Fault { flag: random.coin(), ..fault(BrokenService, nth, 7 * S) };
-                    faults.push((random.between(S, 3 * S), broken));
+                    // The broken services are a minority.
+                    if nth == 0 || followers >= 6 {
+                        faults.push((random.between(S, 3 * S), fault(BrokenService, nth, 7 * S)));
+                    }
                     faults.push((random.between(12 * S, 15 * S), fault(NoRoute, nth + 1, 9 * S)));
                 }
             }
             Script::TwoFamilies => {
-                self.services.ipv6_super = Some(random.below(SUPERS.into()) as Id);
-                self.services.ipv4_only = 2 + random.index(FOLLOWERS - 3);
-                for nth in 0..SUPERS {
+                // With a single super, a service that lacks its address family would simply be broken.
+                self.services.ipv6_super = Some(random.below(supers.into()) as Id).filter(|_| supers > 1);
+                self.services.ipv4_only = 1 + random.index(followers - 1);
+                for nth in 0..3 {
                     faults.push((Micros::from(nth) * 9 * S, fault(Kill, nth, random.between(S, 5 * S))));
                 }
                 faults.push((random.between(5 * S, 20 * S), Fault { flag: random.coin(), ..fault(Restart, 0, 0) }));
+                let others = (0..supers).filter(|id| Some(*id) != self.services.ipv6_super);
+                faults.extend(others.map(|super_id| (26 * S, Fault { super_id, ..fault(NoRoute, 0, 6 * S) })));
             }
-            Script::StoppingOrigin => faults.push((0, fault(StoppedOrigin, 0, random.between(10 * S, 22 * S)))),
+            Script::StoppingOrigin => {
+                faults.push((0, fault(StoppedOrigin, 0, random.between(10 * S, 22 * S))));
+                if random.coin() {
+                    let refuses =
+                        Fault { service_fault: Some(ServiceFault::Refuses), ..fault(BrokenService, 0, 4 * S) };
+                    faults.push((random.between(8 * S, 16 * S), refuses));
+                }
+            }
             Script::Goodbyes => {
-                for (nth, (kind, supers)) in (0..).zip([(Kill, SUPERS), (Pause, SUPERS), (Kill, SUPERS - 1)]) {
+                for (nth, (kind, count)) in (0..).zip([(Kill, supers), (Pause, supers), (Kill, supers / 2 + 1)]) {
                     let (at_us, length_us) = (Micros::from(nth) * 14 * S, random.between(2 * S, 6 * S));
-                    faults.extend((0..supers).map(|id| (at_us, fault(kind, id, length_us))));
+                    faults.extend((0..count).map(|id| (at_us, fault(kind, id, length_us))));
                     faults.push((at_us + random.below(length_us), fault(Stop, nth, script.end_us())));
                 }
             }
@@ -83,6 +114,29 @@ impl World {
                 faults.extend((0..2).map(|nth| (random.below(2 * S), fault(Stop, nth, 12 * S))));
                 faults.push((random.between(5 * S, 20 * S), fault(Restart, 2, 0)));
                 faults.push((20 * S, fault(Kill, 0, random.between(S, 6 * S))));
+            }
+            Script::LoneFault => {
+                let service_fault = Some(ServiceFault::ALL[self.seed as usize % ServiceFault::ALL.len()]);
+                faults.push((random.between(2 * S, 8 * S), Fault { service_fault, ..fault(BrokenService, 0, 14 * S) }));
+            }
+            Script::ShortOutages => {
+                for nth in 0..3 {
+                    let length_us = random.between(100 * MS, 2 * S);
+                    faults.push((nth * 8 * S + random.below(S), fault(BrokenOrigin, 0, length_us)));
+                }
+            }
+            Script::SlowUplink => faults.push((0, fault(FaultKind::SlowUplink, 0, 15 * S))),
+            Script::SkewedClock => {
+                self.services.reports_offsets = true;
+                faults.push((0, Fault { flag: random.coin(), ..fault(FaultKind::SkewedClock, 0, 15 * S) }));
+            }
+            Script::CutSuper => {
+                for nth in 0..4 {
+                    let at_us = Micros::from(nth) * 10 * S + random.below(S);
+                    faults.push((at_us, Fault { flag: true, ..fault(FaultKind::Unresponsive, nth, 1_200 * MS) }));
+                    let cut_us = at_us + random.between(1_500 * MS, 2_500 * MS);
+                    faults.extend((0..supers).map(|id| (cut_us, fault(DroppedPackets, id, 1_500 * MS))));
+                }
             }
         }
         for (after_us, fault) in faults {

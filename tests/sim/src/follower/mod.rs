@@ -39,7 +39,7 @@ use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::supers::CLUSTER;
 use crate::world::{Event, World};
-use crate::{Micros, PlantedBug, S, services};
+use crate::{Micros, PlantedBug, S, Scenario, services};
 
 /// State of a follower's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,7 +168,8 @@ impl World {
                 bytes.copy_from_slice(&mix(mix(self.seed) ^ (at * 8 + i) as u64).to_le_bytes());
             }
             let key = NodeKey::from_seed(&secret);
-            let late = at >= 8 && self.random.chance_bp(2_000);
+            let late =
+                at >= 8 && !matches!(self.options.scenario, Scenario::Scripted(_)) && self.random.chance_bp(2_000);
             let begin_us = if late { self.random.below(self.plan.faults_end_us / 2) } else { self.random.below(3 * S) };
             self.oracle.followers.insert(key.id(), at);
             self.followers.push(Follower {

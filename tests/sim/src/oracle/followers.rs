@@ -9,7 +9,7 @@ use super::rounds::MemberInRound;
 use crate::follower::Goodbye;
 use crate::supers::START_MS;
 use crate::world::World;
-use crate::{MS, Micros, S};
+use crate::{MS, Micros, S, Scenario, Script};
 
 /// Number of round intervals after which a follower has recovered from any fault, including the longest reconnection
 /// delay.
@@ -50,8 +50,9 @@ impl World {
         }
         let (follower, round) = (&self.followers[at], record.round);
         let has_strike = self.oracle.state.members[&row.node].hot.strikes > row.strikes;
-        if follower.goodbye == Some(Goodbye::Binding) && has_strike {
-            self.oracle.report_violation(format!("follower {at} said goodbye, and got a strike in round {round}"));
+        // A member that is leaving gets no strike, but the guard and its uptime would count it as down.
+        if follower.goodbye == Some(Goodbye::Binding) && (has_strike || record.facts.is_some()) {
+            self.oracle.report_violation(format!("follower {at} said goodbye, and counts as down in round {round}"));
         }
         let is_stable = |restarted_us| {
             self.oracle.last_fault_us + FAILURE_NOTICED * self.interval_us < restarted_us && !self.has_slow_supers()
@@ -62,6 +63,11 @@ impl World {
             let ms = (opened_us - restarted_us) / MS;
             let violation = format!("follower {at} is down in round {round}, which began {ms} ms after its restart");
             self.oracle.report_violation(violation);
+        }
+        // A follower that was only paused has kept its streams, so it needs no time to recover.
+        let has_resumed = follower.healthy_since_us.is_some_and(|since_us| since_us < opened_us);
+        if self.options.scenario == Scenario::Scripted(Script::CutSuper) && has_resumed && has_strike {
+            self.oracle.report_violation(format!("follower {at} had resumed, and got a strike in round {round}"));
         }
         let (opened_ms, now_ms) = (START_MS + opened_us / MS, self.true_ms());
         if follower.window.is_some_and(|window| window.start_ms <= opened_ms && now_ms < window.end_ms) {

@@ -6,12 +6,14 @@
 
 mod agreement;
 mod claims;
+mod conditions;
 mod followers;
 mod keys;
 mod liveness;
 mod payouts;
 mod pool;
 mod rounds;
+mod strikes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,6 +68,8 @@ pub struct Oracle {
     ledger: Ledger,
     payouts: payouts::Payouts,
     pub(crate) pool: pool::PoolHistory,
+    pub(crate) strikes: strikes::StrikeHistory,
+    conditions: conditions::ConditionHistory,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,
     /// Time when a fault of a super last began or ended.

@@ -1,15 +1,17 @@
 //! The promises to the pool's consumers, judged by the exchanges that really took place:
 //!
-//! - An endpoint is listed only if it has passed lately, and not after a round in which it only failed.
-//! - A pool that says that it is old is exempt. It may say so only while nobody passes, and then keeps its members.
-//! - A member that works is listed.
+//! - An endpoint is listed as current only if it has passed lately and since the last outage of the supers, and not
+//!   after a round in which it only failed.
+//! - A service that does not reply never stays while another one replies.
+//! - While the origin is stopped, the mirrors that kept up stay listed.
+//! - A member that works is listed as current. It has to wait only after failures that the others did not share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Host;
 use kernel::round::{OpenRound, Presence};
-use kernel::{Digest, RoundId, Settle};
+use kernel::{Digest, FeatureLevel, RoundId, RoundRecord, Settle};
 
 use crate::raft::Id;
 use crate::world::World;
@@ -20,7 +22,7 @@ const LATELY_ROUNDS: u64 = 4;
 /// Number of rounds in which a member must pass before it is listed, because those that are open when its endpoint
 /// changes do not count.
 const ENTRY_ROUNDS: u64 = 3;
-/// The longest wait for a member that has replied wrongly several times, in rounds with a pass.
+/// The longest wait for a member that has failed several times, in rounds with a pass.
 const LONGEST_WAIT_ROUNDS: u64 = 64;
 
 /// An exchange between a super and a service.
@@ -37,11 +39,11 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    fn has_passed(&self) -> bool {
+    pub(super) fn has_passed(&self) -> bool {
         self.result.verdict.outcome == CheckOutcome::Passed
     }
 
-    fn has_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.result.verdict.outcome == CheckOutcome::Failed
     }
 
@@ -58,13 +60,19 @@ pub(crate) struct PoolHistory {
     /// The last round in which a follower's service passed at an address.
     passed: BTreeMap<(usize, Host), RoundId>,
     records: BTreeMap<usize, ServiceRecord>,
+    /// When all supers were last down together.
+    outage_us: Micros,
 }
 
 #[derive(Debug, Default)]
 struct ServiceRecord {
-    /// Number of series of wrong replies. Each further one makes the wait for a return four times as long.
-    wrong_series: u32,
-    is_wrong: bool,
+    /// Number of past series of failures that the others did not share. Each further one makes the wait for a return
+    /// four times as long.
+    own_series: u32,
+    /// `None` unless it has failed since it last worked; otherwise whether the others shared these failures.
+    is_series_shared: Option<bool>,
+    /// When the last round opened in which it passed.
+    passed_us: Micros,
     /// Number of rounds in which it was healthy and passed, since it last failed or had a fault.
     working_rounds: u64,
     /// Whether it was listed after the last settlement.
@@ -73,7 +81,7 @@ struct ServiceRecord {
 
 impl ServiceRecord {
     fn has_waited(&self) -> bool {
-        let wait_rounds = 4_u64.saturating_pow(self.wrong_series.saturating_sub(1)).min(LONGEST_WAIT_ROUNDS);
+        let wait_rounds = 4_u64.saturating_pow(self.own_series.saturating_sub(1)).min(LONGEST_WAIT_ROUNDS);
         self.working_rounds >= wait_rounds.max(ENTRY_ROUNDS)
     }
 }
@@ -82,54 +90,96 @@ impl PoolHistory {
     pub(crate) fn record(&mut self, exchange: Exchange) {
         self.exchanges.push(exchange);
     }
+
+    pub(crate) const fn note_outage(&mut self, now_us: Micros) {
+        self.outage_us = now_us;
+    }
+}
+
+/// Whether a super that failed a service also failed more than two thirds of the others in the same way.
+fn is_shared(failed: &Exchange, exchanges: &[Exchange]) -> bool {
+    let others = || exchanges.iter().filter(|other| other.by == failed.by && other.follower != failed.follower);
+    let alike =
+        others().filter(|other| other.has_failed() && other.result.verdict.reason == failed.result.verdict.reason);
+    3 * alike.filter(|other| !other.was_paused).count() > 2 * others().count()
 }
 
 impl World {
     /// Checks the pool after a settlement, whose round opened at `opened_us`.
-    pub(super) fn check_pool(&mut self, settle: &Settle, opened_us: Micros) {
-        let Some(checks) = &settle.report.checks else { return };
-        *self.counts.entry("failures excused").or_default() += checks.excused.count() as u64;
-        let (round, exchanges) = (settle.round, self.take_exchanges(settle, checks.policy));
+    pub(super) fn check_pool(&mut self, round: &RoundRecord, exchanges: &[Exchange], opened_us: Micros) {
+        let is_trusted = !round.guard_result.is_suspect();
+        let round = round.round;
         let state = &self.oracle.state;
         let is_old = state.old_pool().is_some();
-        let listed: BTreeSet<usize> = state.pool().iter().map(|entry| self.oracle.followers[entry.node]).collect();
-        let nobody_passed = !exchanges.iter().any(Exchange::has_passed);
+        // For each listed follower, whether it is marked as old.
+        let listed: BTreeMap<usize, bool> =
+            state.pool().iter().map(|entry| (self.oracle.followers[entry.node], entry.is_old)).collect();
+        let nobody_replied = !exchanges.iter().any(Exchange::has_reply);
+        let has_reply =
+            exchanges.iter().any(|it| it.has_reply() && !it.was_paused && self.is_healthy(it.follower, opened_us));
+        let stop = &self.services.origin_stop;
+        let is_origin_stopped = stop.contains(&opened_us) && stop.contains(&self.now_us);
+        let outage_us = self.oracle.pool.outage_us;
         if is_old {
             self.count("rounds with an old pool");
         }
+        if is_old != listed.values().any(|is_old| *is_old) && self.oracle.state.has_level(FeatureLevel::SEVEN) {
+            let violation =
+                format!("after round {round}, the pool (old: {is_old}) contradicts its entries: {listed:?}");
+            self.oracle.report_violation(violation);
+        }
         for at in 0..self.followers.len() {
             let Some(member) = self.oracle.state.members.get(&self.followers[at].node) else { continue };
-            let (is_up, is_paid) = (member.hot.presence == Presence::Up, member.hot.standing.is_paid());
+            let (presence, is_paid) = (member.hot.presence, member.hot.standing.is_paid());
             let own = || exchanges.iter().filter(|exchange| exchange.follower == at);
+            let failures = || own().filter(|exchange| exchange.has_failed());
             let has_passed = own().any(Exchange::has_passed);
-            let has_failed = !has_passed && own().any(Exchange::has_failed);
-            let must_leave = !has_passed && own().any(|exchange| exchange.has_failed() && !exchange.was_paused);
-            let is_broken = self.services.fault_of(at).is_some_and(|(since_us, _)| since_us < opened_us);
+            let has_failed = !has_passed && failures().next().is_some();
+            let must_leave = !has_passed && failures().any(|exchange| !exchange.was_paused);
+            // Each super asks for another sample, so a pass does not cancel a wrong reply.
+            let has_wrong_sample = has_passed && failures().any(|it| it.has_reply() && !is_shared(it, exchanges));
             let is_healthy = self.is_healthy(at, opened_us);
             let is_available = is_healthy && is_paid && !self.is_near_maintenance(at);
-            let works = is_healthy && is_up && has_passed;
+            let works = is_healthy && presence == Presence::Up && has_passed && !has_wrong_sample;
+            let is_lone = self.oracle.strikes.is_lone(at);
 
             let record = self.oracle.pool.records.entry(at).or_default();
-            if has_passed {
-                record.is_wrong = false;
-            } else if own().any(Exchange::has_reply) && !record.is_wrong {
-                (record.is_wrong, record.wrong_series) = (true, record.wrong_series + 1);
+            if has_failed {
+                let is_shared = is_origin_stopped || failures().all(|exchange| is_shared(exchange, exchanges));
+                record.is_series_shared = Some(is_healthy && (is_shared || record.is_series_shared == Some(true)));
+            } else if has_wrong_sample || presence == Presence::Down && is_trusted {
+                record.is_series_shared = Some(false);
+            } else if has_passed && record.is_series_shared.take() == Some(false) {
+                record.own_series += 1;
             }
-            record.working_rounds =
-                if has_failed || !is_healthy { 0 } else { record.working_rounds + u64::from(works) };
-            let is_listed = listed.contains(&at);
+            if has_passed {
+                record.passed_us = opened_us;
+            }
+            if has_failed || has_wrong_sample || !is_healthy {
+                record.working_rounds = 0;
+            }
+            record.working_rounds += u64::from(works);
+            let is_listed = listed.contains_key(&at);
+            let is_current = listed.get(&at) == Some(&false);
             let was_listed = std::mem::replace(&mut record.was_listed, is_listed);
             let is_due = works && is_available && record.has_waited();
+            let has_kept_up = is_origin_stopped && was_listed && is_available;
+            let is_unchecked = nobody_replied && failures().all(|exchange| is_shared(exchange, exchanges));
+            let lacks_new_pass = record.passed_us < outage_us && outage_us < opened_us;
 
-            let problem = if is_broken && is_up {
-                Some("is broken, but up")
-            } else if must_leave && is_listed && !is_old {
-                Some("failed and passed nowhere, but is listed")
-            } else if is_old && works && record.working_rounds >= ENTRY_ROUNDS {
-                Some("passed, but the pool says that it is old")
-            } else if is_due && !is_listed {
-                Some("works, but is not listed")
-            } else if nobody_passed && was_listed && is_available && !has_failed && !is_listed {
+            let problem = if must_leave && is_current {
+                Some("failed and passed nowhere, but is listed as current")
+            } else if must_leave && is_listed && is_lone {
+                Some("failed alone, but is listed")
+            } else if must_leave && is_listed && has_reply && !own().any(Exchange::has_reply) {
+                Some("does not reply, but is listed while another one replies")
+            } else if lacks_new_pass && is_current {
+                Some("has not passed since the outage of the supers, but is listed as current")
+            } else if has_kept_up && !is_listed {
+                Some("kept up with the stopped origin, but is not listed")
+            } else if is_due && !is_current {
+                Some("works, but is not listed as current")
+            } else if is_unchecked && was_listed && is_available && !is_listed {
                 Some("has left the pool, although nobody could be checked")
             } else {
                 None
@@ -141,9 +191,13 @@ impl World {
                 self.count("working and listed");
             } else if has_failed && !is_listed {
                 self.count("failed and not listed");
+            } else if has_failed && has_kept_up {
+                self.count("behind a stopped origin and listed");
+            } else if lacks_new_pass && is_listed {
+                self.count("listed as old after an outage");
             }
         }
-        self.log_event(|_| format!("pool: {listed:?}{}", if is_old { ", old" } else { "" }));
+        self.log_event(|_| format!("pool, with true for old entries: {listed:?}"));
     }
 
     /// Checks that each listed endpoint has passed lately. Any command can change the pool, such as a join from another
@@ -151,10 +205,9 @@ impl World {
     pub(super) fn check_endpoints(&mut self) {
         let oracle = &self.oracle;
         let settled = oracle.state.meta.settled;
-        let is_old = oracle.state.old_pool().is_some();
         let stale = oracle.state.pool().into_iter().find_map(|entry| {
             let passed = oracle.pool.passed.get(&(oracle.followers[entry.node], entry.endpoint.host.clone()));
-            let has_passed = passed.is_some_and(|round| is_old || settled.since(*round) < LATELY_ROUNDS);
+            let has_passed = passed.is_some_and(|round| entry.is_old || settled.since(*round) < LATELY_ROUNDS);
             (!has_passed).then_some(entry.endpoint)
         });
         if let Some(endpoint) = stale {
@@ -163,7 +216,8 @@ impl World {
     }
 
     /// Returns the exchanges that the leader knew for a settlement, and remembers their passes.
-    fn take_exchanges(&mut self, settle: &Settle, policy: Option<Digest>) -> Vec<Exchange> {
+    pub(super) fn take_exchanges(&mut self, settle: &Settle) -> Vec<Exchange> {
+        let policy = settle.report.checks.as_ref().and_then(|checks| checks.policy);
         let reporters: Vec<Id> = settle.partials.iter().map(|signed| self.by_key[&signed.signer]).collect();
         let history = &mut self.oracle.pool;
         let ended = history.exchanges.extract_if(.., |exchange| exchange.open.round <= settle.round);
@@ -175,11 +229,15 @@ impl World {
         for exchange in known.iter().filter(|exchange| exchange.has_passed()) {
             history.passed.insert((exchange.follower, exchange.host.clone()), settle.round);
         }
+        for exchange in known.iter().filter(|exchange| !exchange.has_passed()) {
+            let Exchange { by, follower, result, .. } = exchange;
+            self.log_event(|_| format!("super {by} does not pass follower {follower}: {:?}", result.verdict));
+        }
         known
     }
 
     /// Whether a follower's maintenance may keep it out of the pool, by the true time or by the cluster's.
-    fn is_near_maintenance(&self, at: usize) -> bool {
+    pub(super) fn is_near_maintenance(&self, at: usize) -> bool {
         let (meta, margin_ms) = (&self.oracle.state.meta, 3 * self.interval_us / MS);
         let (true_ms, cluster_ms) = (self.true_ms(), meta.settled_ms);
         self.followers[at].window.is_some_and(|window| {

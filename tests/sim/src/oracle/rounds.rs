@@ -15,7 +15,7 @@ use crate::world::World;
 /// and reconnections.
 const SUPER_RECOVERY: u64 = 15;
 /// Number of rounds after its death until a member must be suspended.
-const SUSPENDED_IN: u32 = 3;
+pub(super) const SUSPENDED_IN: u32 = 3;
 
 /// The members before a settlement: key, standing and strikes by member number.
 pub(super) type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16)>;
@@ -158,7 +158,13 @@ impl World {
             self.check_queue(record, opened_us, is_undisturbed);
         }
         self.oracle.check_accounts();
-        self.check_pool(settle, opened_us);
+        let exchanges = self.take_exchanges(settle);
+        self.check_conditions(record, &exchanges, opened_us, is_undisturbed);
+        if let Some(checks) = &settle.report.checks {
+            *self.counts.entry("failures excused").or_default() += checks.excused.count() as u64;
+            self.check_broken_services(record, &exchanges, opened_us);
+            self.check_pool(record, &exchanges, opened_us);
+        }
     }
 
     /// Checks that all partial reports of a settlement have the same round, term and base, and different seats.
@@ -189,6 +195,9 @@ impl World {
         let (standing, strikes, earned) = (hot.standing, hot.strikes, hot.earned);
         let hot_debug = (hot.last_pinged_by, hot.absence);
         let at = self.oracle.followers[&node];
+        if let Some(excuse) = hot.last_seen.and_then(|seen| seen.facts.excuse) {
+            self.log_event(|_| format!("follower {at} has {excuse:?}"));
+        }
         let name = format!("follower {at} ({})", node.short());
         self.oracle.ledger.earn(node, row.points);
         if presence == Presence::Up && self.oracle.awaited.get(&at).is_some_and(|replaced| *replaced < round) {

@@ -60,7 +60,7 @@ impl World {
                 };
                 if let Some(target) = checks.walk.begin(check.position, self.source(follower, id).into()) {
                     let (host, plan) = (target.endpoint.host, checks.walk.plan());
-                    let result = self.check_service(id, follower, &host, plan);
+                    let result = self.check_service(id, follower, &host, plan, checks.open.round);
                     let exchange = Exchange {
                         open: checks.open,
                         policy: plan.policy,

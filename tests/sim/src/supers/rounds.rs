@@ -3,7 +3,9 @@
 use kernel::Command;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
+use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};
+use kernel::round::merge::merge_without;
 use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
 use kernel::round::{OpenRound, PartialReport, Presence, Report, fact};
 use wire::message::{Ping, ToFollower};
@@ -168,7 +170,7 @@ impl World {
 
     /// Sends the signed partial report of a walk to the leader.
     fn report(&mut self, id: Id, at: usize) {
-        let (now_us, bug) = (self.now_us, self.options.bug);
+        let now_us = self.now_us;
         let sup = &mut self.supers[usize::from(id)];
         let key = sup.key.clone();
         let process = sup.process_mut().expect("it runs");
@@ -180,9 +182,6 @@ impl World {
         }
         partial.checks =
             active.checks.map(|checks| checks.walk.finish(now_us, |node| process.attached.contains_key(node)));
-        if let Some(checks) = partial.checks.as_mut().filter(|_| bug == PlantedBug::ConfirmedFailures) {
-            checks.unconfirmed.clear();
-        }
         partial.open_since_ms = process.open_since_ms;
         process.carry = active.walk.carry();
         process.availability.note_report(partial.open.round, partial.lag_ms * MS);
@@ -267,7 +266,8 @@ impl World {
         self.compare_clocks(id);
         let now_ms = self.stamp(id);
         let state = &self.supers[usize::from(id)].process_ref().expect("it runs").state;
-        let report = apply_bug(self.options.bug, gathered.merge(state), state);
+        let report = merge_without(self.options.without, state, &gathered.open, &gathered.queue, &gathered.partials);
+        let report = apply_bug(self.options.bug, report, state);
         let deciding = DecisionInputs::gather(state, report, gathered.signed, now_ms);
         let active_policy = |slot: Slot| {
             let row = deciding.policy(slot).and_then(|digest| state.policies.get(&digest))?;
@@ -315,10 +315,23 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Repo
             }
             report.guard_result = kernel::round::guard::evaluate(&report, state);
         }
+        PlantedBug::EndlessExcuse | PlantedBug::ExcusedAsUp => {
+            for at in 0..report.facts.len() {
+                if report.facts[at] & fact::FAILED_CHECK == 0 {
+                    continue;
+                }
+                if bug == PlantedBug::EndlessExcuse {
+                    report.presence[at] = Presence::Unknown.code();
+                    report.set_excuse(at, Excuse { kind: ExcuseKind::CommonCause, until: None });
+                } else if report.presence(at) == Presence::Unknown {
+                    report.presence[at] = Presence::Up.code();
+                }
+            }
+            report.guard_result = kernel::round::guard::evaluate(&report, state);
+        }
         PlantedBug::Nothing
         | PlantedBug::NoQuorum
         | PlantedBug::SettledTwice
-        | PlantedBug::ConfirmedFailures
         | PlantedBug::LostFiles
         | PlantedBug::LevelFive
         | PlantedBug::LyingDisk

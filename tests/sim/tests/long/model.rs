@@ -70,19 +70,18 @@ fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
     let faults = ["broken origins", "wrong checks", "supers without route", "clock jumps"].map(|name| (name, 5));
     assert_counts(&all, &faults);
     assert_counts(&all, &[("checks timed out", 500), ("failures excused", 50), ("failed and not listed", 500)]);
-    assert_detected(
-        Options { bug: PlantedBug::ConfirmedFailures, ..options },
-        20..32,
-        &["was up, and is down in round"],
-    );
 }
 
 #[test]
 fn every_script_keeps_all_invariants() {
     for (flag, scenario) in Scenario::FLAGS.into_iter().filter(|(_, it)| matches!(it, Scenario::Scripted(_))) {
-        let all = run_seeds(0..30, Options { scenario, ..Options::default() }, |_| false);
-        assert_no_violation(&all, &format!("{flag} "));
-        assert_counts(&all, &[("working and listed", 4_500)]);
+        for (members, seeds) in [(2, 10), (3, 10), (10, 10), (100, 1)] {
+            for supers in [1, 3] {
+                let all = run_seeds(0..seeds, Options { scenario, members, supers, ..Options::default() }, |_| false);
+                assert_no_violation(&all, &format!("{flag} --members {members} --supers {supers} "));
+                assert_counts(&all, &[("working and listed", 5 * seeds * members as u64)]);
+            }
+        }
     }
 }
 

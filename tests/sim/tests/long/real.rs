@@ -13,6 +13,9 @@ const REAL: Options = Options {
     scenario: Scenario::Real,
     length_us: 0,
     closes_payouts: false,
+    members: 0,
+    supers: 0,
+    without: None,
 };
 
 #[test]
