@@ -179,7 +179,10 @@ impl State {
     pub fn old_pool(&self) -> Option<OldPool> {
         let renewal = self.meta.pool_renewal?;
         let cause = renewal.missed?;
-        if !self.members.values().any(|member| self.is_listed(member)) {
+        // A member that keeps its place during maintenance or a suspension gets no traffic, so its age does not matter.
+        let all_are_old = renewal.is_interrupted || !self.has_level(FeatureLevel::SEVEN);
+        let is_old = |member: &Member| all_are_old || member.profile.listing().is_some_and(|listing| listing.is_old);
+        if !self.members.values().any(|member| self.is_listed(member) && is_old(member)) {
             return None;
         }
         Some(OldPool { since: renewal.round, since_ms: renewal.settled_ms, cause })

@@ -297,3 +297,12 @@ fn a_pass_from_before_a_restart_is_not_current() {
     assert_eq!(after_restart(&mut world, "pp-"), ("ABC".into(), Some(OldCause::Unchecked)));
     assert_eq!(after_restart(&mut world, "ppp"), ("ABC".into(), None));
 }
+
+#[test]
+fn a_member_that_gets_no_traffic_does_not_make_the_pool_old() {
+    let mut world = World::with_pool("enforce", "ABC");
+    world.settle_partial(PartialReport { open_since_ms: 77, ..checked(0, "-pp") });
+    assert_eq!(world.pool_state(), ("ABC".into(), Some(OldCause::Unchecked)));
+    world.state.members.get_mut(&world.state.queue[0].clone()).unwrap().hot.standing = Standing::Suspended;
+    assert_eq!(world.pool_state(), ("BC".into(), None));
+}
