@@ -71,6 +71,8 @@ struct ServiceRecord {
     own_series: u32,
     /// `None` unless it has failed since it last worked; otherwise whether the others shared these failures.
     is_series_shared: Option<bool>,
+    /// Whether it has had a fault of its own during these failures.
+    had_own_fault: bool,
     /// When the last round opened in which it passed.
     passed_us: Micros,
     /// Number of rounds in which it was healthy and passed, since it last failed or had a fault.
@@ -99,8 +101,8 @@ impl PoolHistory {
 /// Whether a super that failed a service also failed more than two thirds of the others in the same way.
 fn is_shared(failed: &Exchange, exchanges: &[Exchange]) -> bool {
     let others = || exchanges.iter().filter(|other| other.by == failed.by && other.follower != failed.follower);
-    let alike =
-        others().filter(|other| other.has_failed() && other.result.verdict.reason == failed.result.verdict.reason);
+    let symptom = |exchange: &Exchange| (exchange.result.verdict.reason, exchange.result.verdict.value.signum());
+    let alike = others().filter(|other| other.has_failed() && symptom(other) == symptom(failed));
     3 * alike.filter(|other| !other.was_paused).count() > 2 * others().count()
 }
 
@@ -146,11 +148,14 @@ impl World {
             let record = self.oracle.pool.records.entry(at).or_default();
             if has_failed {
                 let is_shared = is_origin_stopped || failures().all(|exchange| is_shared(exchange, exchanges));
-                record.is_series_shared = Some(is_healthy && (is_shared || record.is_series_shared == Some(true)));
+                let was_shared = record.is_series_shared == Some(true);
+                record.had_own_fault |= !is_healthy;
+                record.is_series_shared = Some(!record.had_own_fault && (is_shared || was_shared));
             } else if has_wrong_sample || presence == Presence::Down && is_trusted {
                 record.is_series_shared = Some(false);
             } else if has_passed && record.is_series_shared.take() == Some(false) {
                 record.own_series += 1;
+                record.had_own_fault = false;
             }
             if has_passed {
                 record.passed_us = opened_us;
