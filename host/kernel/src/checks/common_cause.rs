@@ -164,8 +164,8 @@ impl<'a> Evidence<'a> {
             all.failing += one.failing;
             all.changed += one.changed;
         }
-        // If the only service that was working fails, then all do.
-        let left_out = if result.verdict.is_by_component() { self.unanswered } else { 0 };
+        // If the only service that was working fails, then all do. So do all that reply, if the only one is behind.
+        let left_out = if matches!(self.symptom(result), Symptom::Behind(_)) { self.unanswered } else { 0 };
         all.is_common().unwrap_or(self.working - left_out == 1 && was_working(member) && has_passed_before(member))
     }
 
