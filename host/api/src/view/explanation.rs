@@ -89,7 +89,7 @@ pub struct Explanation {
 /// Why a member that did not serve in a round got no strike.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RoundExcuse {
-    /// `rejected`, `no_result`, `leaving`, `reconnecting`, `cut_off`, `outage`, `other_super`, `common_cause`, `patience`,
+    /// `no_result`, `leaving`, `reconnecting`, `cut_off`, `outage`, `other_super`, `common_cause`, `patience`,
     /// `suspect_round` or `maintenance`. Later releases may have other kinds.
     pub kind: Cow<'static, str>,
     /// When it applies, as a clause that follows "because". The wording may change.
