@@ -123,7 +123,12 @@ mod tests {
             };
             (0..4).map(row).collect()
         };
-        check::round_trip(any, |rows| Ok(hot_columns::encode(rows)), |bytes| decode_block(0, bytes), "0");
+        check::round_trip(
+            any,
+            |rows| Ok(hot_columns::encode(rows)),
+            |bytes| decode_block(0, bytes),
+            "a9c3298572f206f5",
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use kernel::base::limits::{MEMBERS, PONG_ADDRESS_CHARS, REPORT_ADDRESSES, SEATS, SUPER_FOLLOWERS};
 use kernel::checks::report::{CheckColumns, CheckReport, PartialChecks};
 use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
+use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
 use kernel::{
     Answer, BanColumns, Command, Digest, FeatureLevel, LogIndex, NodeId, RewardColumns, RoundId, Seat, Settings,
@@ -95,7 +96,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         excused: Bits::zeros(members),
         ..CheckReport::default()
     });
-    let report = Report {
+    let mut report = Report {
         presence: vec![1; members],
         facts: vec![0; members],
         pinged: vec![1; members],
@@ -107,6 +108,9 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         checks: checks.map(Box::new),
         ..Report::default()
     };
+    for at in (0..members).filter(|_| answers.misbehaves) {
+        report.set_excuse(at, Excuse { kind: ExcuseKind::CommonCause, until: Some(RoundId(u64::MAX)) });
+    }
     let signed =
         SignedPartialReport { signer: NodeId([1; 32]), payload: partial.payload(), signature: Signature([1; 64]) };
     let (reasons, delta) = (vec![1; members], vec![1; delta_bytes]);
