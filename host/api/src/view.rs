@@ -72,7 +72,7 @@ use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use nodes::{
-    BanNow, NodeDetail, NodeExcuse, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
+    BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
     is_connected, last_answer_ms, other_view,
 };
 pub use operators::{OperatorView, Operators, WhoAmI};

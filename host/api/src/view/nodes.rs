@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
+use super::explanation::RoundExcuse;
 use super::{
     Cause, CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
     RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
@@ -79,15 +80,6 @@ impl QueueEntry {
     }
 }
 
-/// Why a member that did not serve gets no strike.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct NodeExcuse {
-    /// The name of the excuse, such as `suspect_round` or `maintenance`. `protocol.md#excuses` has all of them.
-    pub kind: Cow<'static, str>,
-    /// The last round that it covers unless its cause returns; null if it ends with its cause.
-    pub until_round: Option<u64>,
-}
-
 /// A node of any role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeView {
@@ -142,13 +134,13 @@ pub struct NodeView {
     /// `maintenance`; `unobserved`; `out` if it was banned or had left. Null for other roles.
     #[serde(default)]
     pub condition: Option<Cow<'static, str>>,
-    /// What the supers saw in that round, whoever is to blame: `served`, `failed_check`, `no_answer`, `not_seen` or
+    /// What the supers saw in that round, with or without blame: `served`, `failed_check`, `no_answer`, `not_seen` or
     /// `unobserved`. Null for other roles than followers.
     #[serde(default)]
     pub observation: Option<Cow<'static, str>>,
     /// Why it got no strike in that round; null if it served, is to blame, or is not in the queue.
     #[serde(default)]
-    pub excuse: Option<NodeExcuse>,
+    pub excuse: Option<RoundExcuse>,
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
     #[serde(default)]
     pub last_served_ms: Option<u64>,
@@ -218,10 +210,7 @@ impl NodeView {
             former_keys: FormerKey::all_of(member),
             condition: Some(facts.condition.name().into()),
             observation: Some(facts.observation.name().into()),
-            excuse: facts.excuse.map(|excuse| NodeExcuse {
-                kind: excuse.kind.name().into(),
-                until_round: excuse.until.map(|until| until.0),
-            }),
+            excuse: facts.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
             last_served_ms: state.last_served_ms(member),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),

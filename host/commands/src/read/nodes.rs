@@ -407,7 +407,13 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
     fn an_excused_dead_node_is_not_just_good() {
         let node = NodeView {
             condition: Some("doubtful".into()),
-            excuse: Some(view::NodeExcuse { kind: "reconnecting".into(), until_round: Some(9) }),
+            excuse: Some(view::explanation::RoundExcuse {
+                kind: "reconnecting".into(),
+                reason: "".into(),
+                end: "".into(),
+                until_round: Some(9),
+                until_ms: None,
+            }),
             last_served_ms: Some(1_000),
             ..follower()
         };

@@ -6,7 +6,7 @@
 //! - measure more than half of the time that failed, and clearly more than they usually do. An origin that stops, or a
 //!   clock that is slightly wrong, pushes members over the limit one by one, so the first ones fail alone.
 //!
-//! A service that does not reply says nothing about the replies of others, so it is left out when these are compared.
+//! A service that does not reply is left out when replies are compared.
 //!
 //! Healthy services are at most half as old as the limit allows, or usually that old. So neither their age nor their
 //! distance explains the failure of another one.
@@ -90,9 +90,9 @@ pub(crate) struct Evidence<'a> {
     checks: &'a CheckReport,
     /// The texts of the component.
     reasons: &'a [String],
-    /// Empty if no check has failed.
+    /// This and the next two fields are filled only if a check has failed.
     views: BTreeMap<Seat, View>,
-    /// Number of services in the queue that were working; 0 if no check has failed.
+    /// Number of services in the queue that were working.
     working: usize,
     /// Number of those that failed without a reply at any super.
     unanswered: usize,
@@ -106,9 +106,9 @@ impl<'a> Evidence<'a> {
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
             let members = state.queued().map(|(_, member)| member).enumerate();
             let working: Vec<usize> = members.filter(|(_, member)| was_working(member)).map(|(at, _)| at).collect();
-            let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !has_wrong_reply(checks, at);
-            evidence.working = working.len();
+            let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !evidence.has_reply(at);
             evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
+            evidence.working = working.len();
             for (seat, columns) in &checks.seats {
                 let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
                 evidence.views.insert(*seat, view);
@@ -129,11 +129,17 @@ impl<'a> Evidence<'a> {
         let mut failure = stored.unwrap_or(Failure::new(round));
         match self.deciding_failures(at, member).next() {
             Some((_, result)) if self.is_shared(at, member) => {
-                failure.add_shared(round, self.value_us(result).unwrap_or(0).unsigned_abs() / 1_000);
+                let measured_ms = self.value_us(result).unwrap_or(0).unsigned_abs() / 1_000;
+                failure.add_shared(round, measured_ms, self.has_reply(at));
             }
             Some(_) | None => failure.add_lone(round, &self.state.meta.settings),
         }
         Some(failure)
+    }
+
+    /// Whether the member at a position, which has failed, sent any super a reply that the component could judge.
+    pub(crate) fn has_reply(&self, at: usize) -> bool {
+        self.checks.failures(at).any(|(_, result)| result.verdict.is_by_component())
     }
 
     /// The failed checks of a member at the supers at which it passed last. Another super may reach it by another
@@ -276,11 +282,6 @@ impl<'a> Evidence<'a> {
         let duration_us = median(&mut durations)?.unsigned_abs();
         Some(UsualTimes { seat, value_us: median(&mut values).unwrap_or(0).unsigned_abs(), duration_us })
     }
-}
-
-/// Whether the component failed a reply of the member at a position, at any super.
-pub(super) fn has_wrong_reply(checks: &CheckReport, at: usize) -> bool {
-    checks.failures(at).any(|(_, result)| result.verdict.is_by_component())
 }
 
 /// Whether a member's results say something about the others.

@@ -23,12 +23,15 @@ pub struct Failure {
     /// `None` unless other services have shown the same change.
     #[n(1)]
     pub cause: Option<CommonCause>,
-    /// Whether it has outlasted the patience without a common cause. Such a service says nothing about the others.
+    /// Whether it has outlasted the patience without a common cause. Other services are not compared with it.
     #[n(2)]
     pub is_own: bool,
     /// Whether an operator has decided that the failures count.
     #[n(3)]
     pub is_accepted: bool,
+    /// Whether the service replied when the cause last showed.
+    #[n(4)]
+    pub has_replied: bool,
 }
 
 /// A [common cause](super::common_cause) of a member's failures.
@@ -53,11 +56,12 @@ pub enum CommonCause {
 
 impl Failure {
     pub(crate) const fn new(since: RoundId) -> Self {
-        Self { since, cause: None, is_own: false, is_accepted: false }
+        Self { since, cause: None, is_own: false, is_accepted: false, has_replied: false }
     }
 
     /// Adds a failure that most other services share.
-    pub(super) const fn add_shared(&mut self, round: RoundId, measured_ms: u64) {
+    pub(super) const fn add_shared(&mut self, round: RoundId, measured_ms: u64, has_reply: bool) {
+        self.has_replied = has_reply;
         if !self.is_shared() {
             self.cause = Some(CommonCause::Showing { since: round, measured_ms });
         }
@@ -72,7 +76,7 @@ impl Failure {
             let catch_up_rounds = measured_ms.max(lasted_ms).min(MAX_CATCH_UP_MS) / interval_ms;
             self.cause = Some(CommonCause::Ended { until: round.plus(catch_up_rounds.saturating_sub(1)) });
         }
-        if self.common_cause_until(round).is_none() && round.since(self.since) >= PATIENCE_ROUNDS.into() {
+        if !self.has_common_cause(round) && round.since(self.since) >= PATIENCE_ROUNDS.into() {
             self.is_own = true;
         }
     }
@@ -82,13 +86,23 @@ impl Failure {
         matches!(self.cause, Some(CommonCause::Showing { .. }))
     }
 
-    /// The last round that a common cause explains; `None` if it does not explain `round`.
-    pub(crate) fn common_cause_until(&self, round: RoundId) -> Option<RoundId> {
-        match self.cause? {
-            CommonCause::Showing { .. } => Some(RoundId(u64::MAX)),
-            CommonCause::Ended { until } if until >= round => Some(until),
-            CommonCause::Ended { .. } => None,
+    /// Whether a common cause shows in a round, or the member may still catch up.
+    pub(super) fn has_common_cause(&self, round: RoundId) -> bool {
+        match self.cause {
+            Some(CommonCause::Showing { .. }) => true,
+            Some(CommonCause::Ended { until }) => until >= round,
+            None => false,
         }
+    }
+
+    /// Whether a common cause explains the failure of a round. A stopped origin does not explain a closed port.
+    pub(crate) fn is_explained(&self, round: RoundId, has_reply: bool) -> bool {
+        self.has_common_cause(round) && (has_reply || !self.has_replied)
+    }
+
+    /// The last round in which the member may catch up; `None` unless a common cause has ended.
+    pub(crate) const fn catch_up_end(&self) -> Option<RoundId> {
+        if let Some(CommonCause::Ended { until }) = self.cause { Some(until) } else { None }
     }
 
     /// The last round in which any excuse can apply; `None` if that is before `round`.

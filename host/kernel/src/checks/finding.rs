@@ -1,6 +1,6 @@
 //! What the checks of a round show about a member's place in the [pool](super::pool).
 
-use super::common_cause::{Evidence, Symptom, has_wrong_reply};
+use super::common_cause::{Evidence, Symptom};
 use super::damping::Damping;
 use super::report::CheckReport;
 use super::result::{CheckOutcome, CheckResult};
@@ -43,8 +43,8 @@ impl Finding {
             {
                 return Self::Shared(evidence.symptom(result));
             }
-            let has_reply = has_wrong_reply(checks, at);
-            if failure.common_cause_until(report.round).is_some() && !failure.is_own {
+            let has_reply = evidence.has_reply(at);
+            if failure.is_explained(report.round, has_reply) && !failure.is_own {
                 return Self::CatchingUp { has_reply };
             }
             return Self::Failed { has_reply };

@@ -67,7 +67,7 @@ pub enum OldCause {
     /// Members are listed that have had no result for a while, or since an outage of the supers.
     #[n(1)]
     Unchecked,
-    /// The pool has not been current since a restore.
+    /// Members are listed whose services have not replied since a restore.
     #[n(2)]
     Restored,
 }
@@ -207,7 +207,7 @@ impl State {
         let field = self.field(findings, round);
         let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
         let mut lists_failure = false;
-        let mut lists_old = false;
+        let mut lists_unchecked = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let damping = finding.damping(data.damping, round);
@@ -240,7 +240,7 @@ impl State {
             let withdrawn = if listing.is_some() { None } else { last_place.map(|place| Listing::current(place.ip)) };
             if let Some(listing) = listing {
                 lists_failure |= matches!(finding, Finding::Shared(_));
-                lists_old |= listing.is_old;
+                lists_unchecked |= listing.is_old && *finding == Finding::NoResult;
             }
             if (data.listing, data.withdrawn, data.damping) != (listing, withdrawn, damping) {
                 member.profile.move_listing(self.meta.settled, |data| {
@@ -251,11 +251,12 @@ impl State {
                 fx.store_profile(*node, member);
             }
         }
-        if field.has_pass && !lists_old {
+        if field.has_pass && !lists_failure && !lists_unchecked {
             self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.is_interrupted = !field.has_working;
-            if renewal.missed != Some(OldCause::Restored) {
+            let is_from_backup = renewal.missed == Some(OldCause::Restored) && (lists_unchecked || !field.has_working);
+            if !is_from_backup {
                 renewal.missed = Some(if lists_failure { OldCause::AllFailed } else { OldCause::Unchecked });
             }
         }
@@ -284,12 +285,12 @@ impl State {
 
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
-        let is_newest_rule = self.has_level(FeatureLevel::SEVEN);
+        let marks_old_places = self.has_level(FeatureLevel::SEVEN);
         for (node, member) in self.members.iter_mut() {
             if member.profile.listing().is_none() || member.keeps_place() {
                 continue;
             }
-            if is_newest_rule {
+            if marks_old_places {
                 member.profile.move_listing(self.meta.settled, |data| data.listing = None);
             } else {
                 member.profile.set_listing(self.meta.settled, None, None);
@@ -298,7 +299,7 @@ impl State {
         }
         if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.missed = Some(OldCause::Restored);
-            renewal.is_interrupted = is_newest_rule;
+            renewal.is_interrupted = marks_old_places;
         }
     }
 }

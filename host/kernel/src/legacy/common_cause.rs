@@ -64,7 +64,13 @@ impl Failure {
             _ => None,
         };
         let is_own = self.is_accepted || cause.is_none() && settled.since(self.since) >= PATIENCE_ROUNDS.into();
-        failure::Failure { since: self.since, cause, is_own, is_accepted: self.is_accepted }
+        failure::Failure {
+            since: self.since,
+            cause,
+            is_own,
+            is_accepted: self.is_accepted,
+            has_replied: self.verdict.is_by_component(),
+        }
     }
 
     fn of(member: &Member) -> Option<Self> {

@@ -123,10 +123,8 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
         if allows(OtherSuper) && evidence.witnesses(at, member).next().is_none() {
             return excused(OtherSuper, Some(deadline));
         }
-        if allows(CommonCause)
-            && let Some(until) = failure.common_cause_until(report.round)
-        {
-            return excused(CommonCause, Some(until.min(deadline)));
+        if allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
+            return excused(CommonCause, Some(failure.catch_up_end().unwrap_or(deadline).min(deadline)));
         }
         if allows(Patience) && service.patience_used < PATIENCE_ROUNDS {
             let further_rounds = PATIENCE_ROUNDS - service.patience_used - 1;

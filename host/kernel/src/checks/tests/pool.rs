@@ -259,14 +259,16 @@ fn one_steady_member_does_not_displace_those_that_wait() {
 }
 
 #[test]
-fn a_restored_pool_stays_one_while_all_fail() {
+fn a_restored_pool_stays_one_until_its_services_reply() {
     let mut world = World::with_pool("observe", "AB");
     world.restore_own_state();
     world.declare("A", service(8_000)).reply.unwrap();
     world.declare("B", service(8_001)).reply.unwrap();
     world.check_round("");
-    world.check_round("ff");
+    world.struck([refused(); 2]);
     assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::Restored)));
+    world.check_round("ff");
+    assert_eq!(world.pool_state(), ("AB".into(), Some(OldCause::AllFailed)));
 }
 
 #[test]

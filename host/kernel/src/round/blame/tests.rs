@@ -189,6 +189,15 @@ fn a_mirror_that_does_not_catch_up_is_struck_after_the_announced_round() {
 }
 
 #[test]
+fn a_stopped_origin_does_not_excuse_a_closed_port() {
+    let mut world = cluster("ABCD");
+    world.struck_by_ages([31, 29, 29, 29]);
+    let mut results = ages([0, 30, 30, 30]);
+    results[0] = HostReason::Refused.with(80).into();
+    assert_eq!(struck_at_last(&mut world, &results), "A");
+}
+
+#[test]
 fn a_mirror_that_is_far_behind_stale_ones_has_no_common_cause() {
     assert_eq!(struck_at_last(&mut cluster("ABCD"), &ages([900, 31, 29, 28])), "A");
     assert_eq!(struck_at_last(&mut cluster("ABC"), &ages([900, 900, 0])), "AB");

@@ -79,13 +79,13 @@ function KeyNotices({ node, replaced }) {
     }`;
 }
 
-/** Says that a node does not serve, and since when, whoever is to blame. */
+/** Says that a node does not serve, and since when, with or without blame. */
 function outageOf(node, cause) {
   const fact = OBSERVATIONS[node.observation];
   if (!fact) return null;
   const since = node.last_served_ms ? `It last served at ${time(node.last_served_ms)}.` : "It has never served.";
   const excuse = CONDITION_HINTS[node.condition] ?? (node.excuse && "It gets no strike for now; the explanation below says why.");
-  // The supers refuse a banned node, so its absence says nothing.
+  // The supers refuse a banned node, so its absence is no news.
   const isRefused = node.ban && !node.ban.over;
   const text = cause?.text ?? (!isRefused && fact);
   return { title: text && `${nodeName(node)} ${text}`, hint: [since, excuse].filter(Boolean).join(" ") };
