@@ -10,7 +10,6 @@ pub mod replay;
 use std::path::{Path, PathBuf};
 
 use config::builtin;
-use kernel::Digest;
 use net::keys::NodeKey;
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineError, EngineOptions};
 
@@ -59,6 +58,6 @@ pub fn cache(data_dir: &Path, key: &NodeKey) -> Cache {
 /// # Errors
 /// [`EngineError`] when the engine cannot be created.
 pub fn engine(compiler: Compiler, cache: Option<Cache>) -> Result<Engine, EngineError> {
-    let trusted = builtin::ALL.iter().map(|builtin| Digest::of(builtin.component)).collect();
+    let trusted = builtin::ALL.iter().map(|builtin| builtin.component).collect();
     Engine::with(EngineOptions { compiler, trusted, cache })
 }

@@ -1,5 +1,5 @@
-//! The default policies and the shipped checks, which are part of the binary as component bytes. They are admitted, staged
-//! and activated like any other policy; the node has no special knowledge of their decisions.
+//! The policies that are part of the binary as component bytes: the defaults, the checks and the cookbook. They are
+//! admitted, staged and activated like any other policy; the node has no special knowledge of their decisions.
 
 use kernel::Digest;
 use kernel::policies::decide::Slot;
@@ -41,29 +41,40 @@ pub const SIGNING: Builtin = Builtin {
     config: r#"{"max_bytes":65536}"#,
 };
 
-/// All builtin policies, in the order of slots.
-pub const ALL: [Builtin; 6] = [
+/// A builtin whose default config is empty.
+macro_rules! builtin {
+    ($slot:ident, $name:literal) => {
+        Builtin {
+            name: $name,
+            slot: Slot::$slot,
+            component: include_bytes!(concat!("../assets/policies/", $name, ".wasm")),
+            config: "{}",
+        }
+    };
+}
+
+/// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
+pub static ALL: [Builtin; 20] = [
     REWARD,
+    builtin!(Reward, "reward-table"),
+    builtin!(Reward, "tor-flags"),
+    builtin!(Reward, "solana-tvc"),
+    builtin!(Reward, "ripe-atlas"),
+    builtin!(Reward, "network-share"),
+    builtin!(Reward, "rpc-lag"),
     BAN,
+    builtin!(Ban, "ban-uptime"),
+    builtin!(Ban, "ntp-pool"),
+    builtin!(Ban, "cosmos-window"),
+    builtin!(Ban, "storj-online"),
+    builtin!(Ban, "oxen-credit"),
+    builtin!(Ban, "lido-csm"),
+    builtin!(Ban, "rpc-ban"),
     SIGNING,
-    Builtin {
-        name: "check-http",
-        slot: Slot::Check,
-        component: include_bytes!("../assets/policies/check-http.wasm"),
-        config: "{}",
-    },
-    Builtin {
-        name: "check-tcp",
-        slot: Slot::Check,
-        component: include_bytes!("../assets/policies/check-tcp.wasm"),
-        config: "{}",
-    },
-    Builtin {
-        name: "check-ntp",
-        slot: Slot::Check,
-        component: include_bytes!("../assets/policies/check-ntp.wasm"),
-        config: "{}",
-    },
+    builtin!(Check, "check-http"),
+    builtin!(Check, "check-tcp"),
+    builtin!(Check, "check-ntp"),
+    builtin!(Check, "check-dns"),
 ];
 
 /// The names and digests of the components that earlier releases had in place of those in [`ALL`].
@@ -86,6 +97,11 @@ pub fn find(name: &str) -> Option<&'static Builtin> {
 pub fn suggestion(text: &str) -> Option<String> {
     let name = kernel::nearest(text.strip_prefix("builtin:").unwrap_or(text), ALL.iter().map(|builtin| builtin.name))?;
     Some(format!("did you mean `builtin:{name}`?"))
+}
+
+/// What to do about a name that no builtin has.
+pub fn unknown_name_hint(name: &str) -> String {
+    suggestion(name).unwrap_or_else(|| "`pingward policy builtins` lists the names".into())
 }
 
 /// The default policy of a slot: the last target of an automatic rollback. The slot `check` has none, because only the

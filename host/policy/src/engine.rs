@@ -54,7 +54,9 @@ pub struct EngineOptions {
     /// Compiles all components that are not in `trusted`.
     pub compiler: Compiler,
     /// Components that are part of this program. They are trusted, and compiled in this process on all processors.
-    pub trusted: Vec<Digest>,
+    ///
+    /// These are bytes and not digests, so that a start need not hash the components that it does not use.
+    pub trusted: Vec<&'static [u8]>,
     /// Stores compiled code for the next start; `None` disables caching.
     pub cache: Option<Cache>,
 }
@@ -156,7 +158,7 @@ impl Engine {
     fn compile(&self, digest: Digest, bytes: &[u8]) -> Result<Component, CompileError> {
         let options = &self.inner.options;
         let code = match &options.compiler {
-            _ if options.trusted.contains(&digest) => self.trusted_code(digest, bytes)?,
+            _ if options.trusted.contains(&bytes) => self.trusted_code(digest, bytes)?,
             Compiler::Child(child) => {
                 child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small })?
             }
@@ -329,12 +331,13 @@ mod tests {
 
     #[test]
     fn a_trusted_component_is_compiled_once_for_all_engines() {
-        let bytes = wat::parse_str("(component (core module (func (export \"only-in-this-test\"))))").unwrap();
-        let digest = Digest::of(&bytes);
+        let bytes: &[u8] =
+            wat::parse_str("(component (core module (func (export \"only-in-this-test\"))))").unwrap().leak();
+        let digest = Digest::of(bytes);
         let engine = |trusted| Engine::with(EngineOptions { trusted, ..EngineOptions::default() }).unwrap();
-        engine(vec![digest]).compile(digest, &bytes).unwrap();
+        engine(vec![bytes]).compile(digest, bytes).unwrap();
         // These bytes cannot be compiled, so a success shows that the earlier code was used.
-        assert!(engine(vec![digest]).compile(digest, b"invalid").is_ok());
+        assert!(engine(vec![b"invalid".as_slice()]).compile(digest, b"invalid").is_ok());
         assert!(engine(Vec::new()).compile(digest, b"invalid").is_err());
     }
 

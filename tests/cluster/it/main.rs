@@ -38,5 +38,6 @@ mod owners;
 mod policies;
 mod profile;
 mod rejections;
+mod rules;
 mod settings;
 mod super_faults;

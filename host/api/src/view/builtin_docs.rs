@@ -1,6 +1,10 @@
 //! What the built-in policies do, and what their config keys mean. The interface of components has no place for this.
 
-use std::sync::LazyLock;
+mod cookbook;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{LazyLock, OnceLock};
 
 use config::builtin;
 use kernel::Digest;
@@ -40,7 +44,7 @@ const fn misses(key: &'static str, default: &'static str, meaning: &'static str)
     KeyDocs { key, default, example: "null", unit: Some(Unit::Rounds), meaning }
 }
 
-static ALL: [Docs; 6] = [
+static STANDARD: [Docs; 8] = [
     Docs {
         name: "reward-flat",
         summary: "Pays the same points to every node that is up and not suspended.",
@@ -107,13 +111,50 @@ static ALL: [Docs; 6] = [
             key("max_stratum", "15", "largest stratum, 1 to 15"),
         ],
     },
+    Docs {
+        name: "reward-table",
+        summary: "Pays by a table of rules: the first rule that matches a node pays.",
+        keys: &[
+            KeyDocs {
+                example: r#"[{"class":2,"max_rtt":"50ms","points":20},{"points":10}]"#,
+                ..key(
+                    "rules",
+                    r#"[{"points":10}]"#,
+                    "list of 1 to 32 rules. Each has `points`, and can ask for `class`, `max_rtt` (such as 50ms), \
+                     `standing` (good, warned or probation), `min_age` (such as 7d), and a check's \
+                     `min_value` and `max_value`",
+                )
+            },
+            key(
+                "max_points",
+                "1000",
+                "most points that a rule may pay; raise it only together with `guardrails.points_member`",
+            ),
+        ],
+    },
+    Docs {
+        name: "ban-uptime",
+        summary: "Warns and bans nodes whose uptime in a sliding window is too low.",
+        keys: &[
+            key(
+                "window",
+                r#""1d""#,
+                "observed time over which uptime is measured, 10s to 365d; a change restarts the measurement",
+            ),
+            key("warn_below", r#""90%""#, "uptime below which a node is warned"),
+            key("ban_below", r#""80%""#, "uptime below which a node is banned; 0% = never"),
+            key("ban_for", r#""1h""#, "length of a ban, with its unit"),
+        ],
+    },
 ];
 
-/// The documentation of a component; `None` unless it is built in. Its name would not do: a copy with other defaults
-/// can have the same one.
-pub(super) fn of(component: &Digest) -> Option<&'static Docs> {
-    static DIGESTS: LazyLock<Vec<(Digest, &str)>> =
-        LazyLock::new(|| builtin::ALL.iter().map(|builtin| (Digest::of(builtin.component), builtin.name)).collect());
-    let (_, name) = DIGESTS.iter().find(|(digest, _)| digest == component)?;
-    ALL.iter().find(|docs| docs.name == *name)
+/// The documentation of a component; `None` unless it is built in. Its name alone would not do: a copy with other
+/// defaults can have the same one. The name only saves hashing the other builtins.
+pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
+    static DIGESTS: LazyLock<Vec<OnceLock<Digest>>> = LazyLock::new(|| vec![OnceLock::new(); builtin::ALL.len()]);
+    let (builtin, digest) = builtin::ALL.iter().zip(DIGESTS.iter()).find(|(builtin, _)| builtin.name == name)?;
+    if digest.get_or_init(|| Digest::of(builtin.component)) != component {
+        return None;
+    }
+    STANDARD.iter().chain(&cookbook::ALL).find(|docs| docs.name == name)
 }

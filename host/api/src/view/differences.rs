@@ -150,7 +150,8 @@ struct Config {
 
 impl Config {
     fn of(policy: PolicyParts<'_>) -> Self {
-        let mut config = Self { values: Map::new(), docs: builtin_docs::of(&policy.component) };
+        let mut config =
+            Self { values: Map::new(), docs: builtin_docs::of(&policy.description.name, &policy.component) };
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
             config.values.insert(key.key.into(), serde_json::from_str(key.default).unwrap_or_default());
         }

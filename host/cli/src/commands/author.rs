@@ -3,6 +3,7 @@
 pub mod backtest;
 pub mod bench;
 pub mod build;
+pub mod builtins;
 pub mod capture;
 pub mod check;
 pub mod component;

@@ -263,7 +263,7 @@ impl StageForm {
                 let found = found.ok_or_else(|| {
                     let names: Vec<&str> = of_slot().map(|builtin| builtin.name).collect();
                     bad(format!("builtin: the slot {slot} has no built-in component `{}`", shortened(&name, 64)))
-                        .hint(format!("use {}", names.join(" or ")))
+                        .hint(format!("use {}; `pingward policy builtins` describes them", names.join(" or ")))
                 })?;
                 Ok((found.component.into(), config.unwrap_or_else(|| found.config.into())))
             }

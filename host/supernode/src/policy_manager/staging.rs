@@ -249,9 +249,7 @@ impl PolicyManager {
             Component::Builtin(name) => match builtin::find(name) {
                 Some(builtin) => Ok(Ok(builtin.component.into())),
                 None => {
-                    let known: Vec<_> = builtin::ALL.iter().map(|builtin| builtin.name).collect();
-                    let hint =
-                        builtin::suggestion(name).unwrap_or_else(|| format!("this release has {}", known.join(", ")));
+                    let hint = builtin::unknown_name_hint(name);
                     refused(format!("there is no builtin policy with this name; {hint}"))
                 }
             },

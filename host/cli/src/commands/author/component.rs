@@ -41,8 +41,7 @@ pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slo
 pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     if let Some(name) = file.to_str().and_then(|text| text.strip_prefix("builtin:")) {
         return builtin::find(name).map(|builtin| builtin.component.to_vec()).ok_or_else(|| {
-            let names = builtin::ALL.map(|builtin| format!("builtin:{}", builtin.name)).join(", ");
-            let hint = builtin::suggestion(name).unwrap_or_else(|| format!("use one of {names}"));
+            let hint = builtin::unknown_name_hint(name);
             Failure::new("there is no such builtin", hint).at(file.display().to_string())
         });
     }

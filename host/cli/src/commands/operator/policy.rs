@@ -25,6 +25,7 @@ use super::stage::{Activate, Stage, Status, policies_of_slot};
 use crate::commands::author::backtest::Backtest;
 use crate::commands::author::bench::Bench;
 use crate::commands::author::build::Build;
+use crate::commands::author::builtins::Builtins;
 use crate::commands::author::capture::Capture;
 use crate::commands::author::check::Check;
 use crate::commands::author::inspect::Inspect;
@@ -42,6 +43,7 @@ pub enum Policy {
     Bench(Bench),
     Capture(Capture),
     Backtest(Box<Backtest>),
+    Builtins(Builtins),
     List(List),
     Stage(Box<Stage>),
     Status(Status),
@@ -64,6 +66,7 @@ impl Policy {
             Self::Bench(bench) => bench.run(),
             Self::Capture(capture) => block_on(capture.run()),
             Self::Backtest(backtest) => backtest.run(),
+            Self::Builtins(builtins) => builtins.run(),
             Self::List(list) => block_on(list.run()),
             Self::Stage(stage) => block_on(stage.run()),
             Self::Status(status) => block_on(status.run()),

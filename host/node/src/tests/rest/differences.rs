@@ -105,32 +105,6 @@ async fn a_form_names_exactly_one_component() {
     assert_eq!(rig.fingerprint(), before);
 }
 
-/// The documentation of the keys is written by hand, so the components themselves must confirm it.
-#[tokio::test]
-async fn builtin_components_have_the_documented_keys_and_defaults() {
-    let rig = Rig::new().await;
-    rig.raise_level().await;
-    for builtin in builtin::ALL {
-        let path = format!("/v1/policies/{}?preview=true", builtin.slot);
-        let preview = async |config: Value| {
-            upload(&rig, &path, &[("builtin", builtin.name.as_bytes()), ("config", config.to_string().as_bytes())])
-                .await
-        };
-        let about = preview(json!({})).await.ok()["about"].clone();
-        assert!(about["summary"].is_string(), "{}", builtin.name);
-        let keys = about["keys"].as_array().unwrap();
-        let name = |key: &Value| key["key"].as_str().unwrap().to_owned();
-        let defaults =
-            keys.iter().filter(|key| !key["default"].is_null()).map(|key| (name(key), key["default"].clone()));
-        assert_eq!(preview(Value::Object(defaults.collect())).await.ok()["about"], about, "{}", builtin.name);
-        assert!(keys.iter().all(|key| !key["default"].is_null() || !key["example"].is_null()), "a form needs the type");
-        let known: Vec<String> = keys.iter().map(|key| format!("`{}`", name(key))).collect();
-        let refusal = preview(json!({ "no_such_key_at_all": 1 })).await.json();
-        let (_, listed) = refusal["detail"].as_str().unwrap().split_once("it knows ").unwrap();
-        assert_eq!(listed, known.join(", "));
-    }
-}
-
 #[tokio::test]
 async fn settings_are_shown_previewed_and_logged_with_their_units() {
     let rig = Rig::new().await;

@@ -32,10 +32,32 @@ export const Reasons = ({ reasons }) =>
 export const ACTIVE = "(active)";
 const FILE = "(file)";
 const BUILTINS = {
-  reward: { "reward-flat": "the same points for every node" },
-  ban: { "ban-strikes": "strikes in a row" },
+  reward: {
+    "reward-flat": "the same points for every node",
+    "reward-table": "rules by class, latency or age",
+    "tor-flags": "more for stable nodes",
+    "solana-tvc": "more for faster answers",
+    "ripe-atlas": "points by connected time",
+    "network-share": "one reward for each network",
+    "rpc-lag": "points by block height",
+  },
+  ban: {
+    "ban-strikes": "strikes in a row",
+    "ban-uptime": "a share of uptime",
+    "ntp-pool": "a decaying score",
+    "cosmos-window": "misses in a window of rounds",
+    "storj-online": "a monthly score with a review",
+    "oxen-credit": "credit for downtime",
+    "lido-csm": "a comparison with the mean",
+    "rpc-ban": "a limit on the lag in blocks",
+  },
   signing: { "sign-basic": "a limit on the size" },
-  check: { "check-http": "a web server or mirror", "check-tcp": "any TCP service", "check-ntp": "a time server" },
+  check: {
+    "check-http": "a web server or mirror",
+    "check-tcp": "any TCP service",
+    "check-ntp": "a time server",
+    "check-dns": "a name server",
+  },
 };
 /** The keys that few need. They are folded until the config has them. */
 const RARE_KEYS = { "check-http": ["statuses", "method", "body", "headers", "number", "files", "chain_id"] };
@@ -56,6 +78,19 @@ function read(text, type) {
     // The component rejects the text, and says which form the key needs.
     return text;
   }
+}
+
+/** A list of tables, such as rules, with a line for each table. */
+const isTables = (value) => Array.isArray(value) && value.some((entry) => typeof entry === "object");
+const writeTables = (tables) => `[\n${tables.map((table) => `  ${JSON.stringify(table)}`).join(",\n")}\n]`;
+
+function TablesField({ about, value, onChange }) {
+  return html`<label>
+    <span class="mono">${about.key}</span>
+    <small class="muted">${withCode(capitalize(about.meaning))}. For example: <code>${write(about.example)}</code></small>
+    <textarea name=${`config.${about.key}`} rows="6" spellcheck=${false} defaultValue=${writeTables(value ?? about.default)}
+      onInput=${({ target }) => onChange(read(target.value.trim(), "object"))} />
+  </label>`;
 }
 
 function KeyField({ about, value, isActive, onChange }) {
@@ -93,7 +128,7 @@ function ConfigEditor({ name, about: { summary, keys }, isActive, text, setText 
       <label>Config, as JSON<textarea rows="6" spellcheck=${false} value=${text} onInput=${({ target }) => setText(target.value)} /></label>
       ${summary && html`<details><summary>What the keys mean</summary><${ConfigKeys} keys=${keys} /></details>`}`;
   }
-  const field = (about) => html`<${KeyField} key=${about.key} about=${about} value=${config[about.key]} isActive=${isActive}
+  const field = (about) => html`<${isTables(about.default) ? TablesField : KeyField} key=${about.key} about=${about} value=${config[about.key]} isActive=${isActive}
     onChange=${(value) => setText((text) => format({ ...JSON.parse(text), [about.key]: value }))} />`;
   const rare = keys.filter(({ key }) => RARE_KEYS[name]?.includes(key) && !(key in config));
   return html`${intro}${keys.filter((key) => !rare.includes(key)).map(field)}

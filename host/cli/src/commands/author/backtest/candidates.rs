@@ -101,9 +101,7 @@ impl Library {
         };
         let admitted = if let Some(name) = name.strip_prefix("builtin:") {
             let builtin = builtin::find(name).ok_or_else(|| {
-                let candidates = builtin::ALL.iter().filter(|builtin| builtin.slot != Slot::Check);
-                let names = candidates.map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
-                let hint = builtin::suggestion(name).unwrap_or_else(|| format!("use one of {names}"));
+                let hint = builtin::unknown_name_hint(name);
                 Failure::usage(format!("there is no builtin policy `{name}`"), hint)
             })?;
             self.admit(builtin.slot, builtin.component, config.as_deref().unwrap_or(builtin.config))

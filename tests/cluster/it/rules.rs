@@ -1,0 +1,69 @@
+//! Rules for pay and bans that need only a config file.
+
+use cluster::kit::{Site, run_err, run_ok, until, wait_for_standing, wait_until_paid};
+use rustix::process::Signal;
+use serde_json::Value;
+
+const RULES: &str = r#"
+[policy.reward]
+component = "builtin:reward-table"
+config = { rules = [{ class = 2, max_rtt = "50ms", points = 20 }, { points = 10 }] }
+
+[policy.ban]
+component = "builtin:ban-uptime"
+config = { window = "20s", warn_below = "90%", ban_below = "80%" }
+"#;
+
+#[test]
+fn rules_are_configured_reloaded_and_explained() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, RULES);
+    let running = site.start();
+    let _steady = Site::of_follower(folder.path(), "steady", &site).start();
+    let victim = Site::of_follower(folder.path(), "victim", &site).start();
+    wait_until_paid(&site.api, "steady");
+    wait_until_paid(&site.api, "victim");
+    victim.kill();
+    let explained = |name: &str, words: &str| {
+        until(words, || run_ok(folder.path(), &["explain", name, "--api", &site.api]).contains(words).then_some(()));
+    };
+    explained("steady", "rule 2 pays 10 points for any answer");
+
+    site.edit_config("points = 10", "points = 12");
+    running.signal(Signal::HUP);
+    explained("steady", "rule 2 pays 12 points for any answer");
+
+    wait_for_standing(&site.api, "victim", "banned");
+    explained("victim", "the limit is 80 %");
+}
+
+#[test]
+fn a_backtest_compares_two_limits_for_uptime() {
+    let folder = tempfile::tempdir().unwrap();
+    // The node `d` is down for six hours, which leaves it 75 % of a day.
+    let trace = "node,up_from_hour,down_at_hour\na,0,48\nb,0,48\nc,0,48\nd,0,20\nd,26,48\n";
+    std::fs::write(folder.path().join("t.csv"), trace).unwrap();
+    let lenient = r#"builtin:ban-uptime={"ban_below":"70%"}"#;
+    let arguments = ["policy", "backtest", "builtin:ban-uptime", lenient, "--trace", "t.csv", "-o", "json"];
+    let result: Value = serde_json::from_str(&run_ok(folder.path(), &arguments)).unwrap();
+    assert_eq!(
+        [0, 1].map(|index| result["candidates"][index]["with_guard"]["bans"]["total"].as_u64()),
+        [Some(1), Some(0)]
+    );
+}
+
+#[test]
+fn builtins_are_listed_without_a_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let listed: Value = serde_json::from_str(&run_ok(folder.path(), &["policy", "builtins", "-o", "json"])).unwrap();
+    let console = include_str!("../../../host/rest/assets/console/parts/policy-config.js");
+    assert_eq!(listed["builtins"].as_array().unwrap().len(), config::builtin::ALL.len());
+    for builtin in listed["builtins"].as_array().unwrap() {
+        assert!(builtin["summary"].is_string(), "{builtin}");
+        assert!(console.contains(&format!("{}:", builtin["name"])), "the console does not offer {}", builtin["name"]);
+    }
+    let shown = run_ok(folder.path(), &["policy", "builtins", "builtin:ban-uptime"]);
+    assert!(shown.contains("ban_below (default \"80%\")"), "{shown}");
+    assert!(run_err(folder.path(), &["policy", "builtins", "ban-uptim"]).1.contains("`builtin:ban-uptime`?"));
+    assert!(run_err(folder.path(), &["policy", "check", "builtin:x"]).1.contains("pingward policy builtins"));
+}
