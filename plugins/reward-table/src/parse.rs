@@ -6,7 +6,7 @@ use pingward_sdk::{Config, Standing};
 
 use crate::rule::{Condition, PAID, Rule};
 
-/// Keeps the fuel for each member, and the number of reasons, far below the host's limits.
+/// Keeps the fuel for each member, and the number of reasons, within the host's limits.
 const MAX_RULES: usize = 32;
 /// The default of the cluster setting `guardrails.points_member`, which a policy cannot read.
 const GUARDRAIL: u64 = 1_000;
