@@ -202,8 +202,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.slot }} policy in a super's config file lacks approvals, so the previous one still decides."
-          description: "`pingward status` on that super names the digest and the approvers; they run `pingward policy approve`."
+          summary: "The {{ $labels.slot }} policy in a super's config file waits for approvers, supers or validators, so the previous one still decides."
+          description: "`pingward status` on that super says what is missing. Approvers run `pingward policy approve`; nodes that are down must start."
   - name: pingward-checks
     rules:
       - alert: PingwardCheckMissing

@@ -167,7 +167,7 @@ impl Alerts {
         Health {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
-            unapproved_policies: self.policies.unapproved(),
+            waiting_policies: self.policies.waiting(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
             diverged: self.diverged.get(),

@@ -409,12 +409,12 @@ impl Health {
         series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
         let unapproved = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
-            let is_waiting = self.unapproved_policies.iter().any(|policy| policy.slot == slot);
+            let is_waiting = self.waiting_policies.iter().any(|policy| policy.slot == slot);
             unapproved.get_or_create(&[("slot", slot.name())]).set(is_waiting.into());
         }
         series.add(
             "policy_unapproved",
-            "1 while the policy in this super's config file waits for approvals",
+            "1 while the policy in this super's config file waits for approvers, supers or validators",
             unapproved,
         );
         let forged = Family::<BySuper, Gauge>::default();

@@ -4,10 +4,11 @@
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
 //! policy fails admission, the active policy stays and the caller gets the findings.
 
-mod approvals;
 mod compiling;
 mod config_file;
+mod pending;
 mod staging;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,9 +22,9 @@ use policy::{Engine, Findings, PreparedPolicy};
 
 use crate::group::{Group, GroupError};
 
-pub use approvals::Unapproved;
 pub use config_file::ReloadResult;
 pub use staging::{ProposalResult, Scheduled, Staged, describe_memory_reset};
+pub use waiting::{Obstacle, Waiting};
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled
 /// policies.
@@ -41,8 +42,8 @@ struct Inner {
     change_lock: tokio::sync::Mutex<()>,
     /// The content of the config file when this process last read it; `None` = not read yet.
     last_file: parking_lot::Mutex<Option<config_file::FileContent>>,
-    /// The policies of the config file that wait for approvals.
-    waiting: parking_lot::Mutex<BTreeMap<Slot, approvals::Waiting>>,
+    /// The policies of the config file that the cluster does not accept yet.
+    pending: parking_lot::Mutex<BTreeMap<Slot, pending::PendingChange>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
     deadline_ms: std::sync::OnceLock<u64>,
@@ -99,7 +100,7 @@ impl PolicyManager {
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
             last_file: parking_lot::Mutex::default(),
-            waiting: parking_lot::Mutex::default(),
+            pending: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: std::sync::OnceLock::new(),
         };

@@ -53,9 +53,10 @@ impl SuperPart {
                     slots.collect::<Vec<_>>().join(", ")
                 };
                 let scheduled = slots_with(|outcome| matches!(outcome, ProposalResult::Scheduled(_)));
+                let waiting = slots_with(|outcome| matches!(outcome, ProposalResult::Waiting(_)));
                 let refused = slots_with(|outcome| matches!(outcome, ProposalResult::Refused { .. }));
                 let (settings, settings_refused) = (reload.settings.len(), reload.settings_refused.is_some());
-                tracing::info!(scheduled, refused, settings, settings_refused, "config file reloaded");
+                tracing::info!(scheduled, waiting, refused, settings, settings_refused, "config file reloaded");
             }
             Err(error) => tracing::error!(%error, "cannot apply the config file"),
         }

@@ -474,7 +474,7 @@ fn swap_text(slot: Slot, component: &str, outcome: ProposalResult) -> Result<Str
         ProposalResult::OverriddenByCluster { .. } => {
             format!("the {slot} policy does not change: the cluster's policy applies")
         }
-        ProposalResult::Unapproved(unapproved) => unapproved.alert().summary,
+        ProposalResult::Waiting(waiting) => waiting.alert().summary,
         ProposalResult::Scheduled(new) => format!(
             "the {slot} policy {} decides from round {} on ({}); {}. No ping is lost, and no stream is closed",
             new.name,

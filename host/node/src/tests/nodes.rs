@@ -31,6 +31,7 @@ use crate::StartOptions;
 mod approvals;
 mod checks;
 mod cluster;
+mod config_file;
 mod http;
 mod keys;
 mod large_messages;

@@ -14,7 +14,7 @@ use super::decisions::{FailingPolicy, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
 use crate::checks::health::CheckHealth;
-use crate::policy_manager::Unapproved;
+use crate::policy_manager::Waiting;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
@@ -55,8 +55,8 @@ pub struct Health {
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Active policies whose latest calls all failed.
     pub failing_policies: Vec<FailingPolicy>,
-    /// Policies of this super's config file that wait for approvals.
-    pub unapproved_policies: Vec<Unapproved>,
+    /// Policies of this super's config file that the cluster does not accept yet.
+    pub waiting_policies: Vec<Waiting>,
     /// Each super with a seat, and the forged commands that it has proposed.
     pub forgeries: Vec<SuperForgeries>,
     /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
@@ -175,7 +175,7 @@ impl Health {
         }
         all.extend(self.decision_alerts());
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
-        all.extend(self.unapproved_policies.iter().map(Unapproved::alert));
+        all.extend(self.waiting_policies.iter().map(Waiting::alert));
         all.extend(self.checks.alerts.iter().cloned());
         all.extend(self.history.as_ref().and_then(history::alert));
         all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());

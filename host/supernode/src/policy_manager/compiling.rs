@@ -159,7 +159,7 @@ impl PolicyManager {
         failed.into_iter().chain(unacknowledged).min()
     }
 
-    /// Keeps the compiled policies up to date with the state, and activates approved ones, until the node drains.
+    /// Keeps the compiled policies up to date with the state until the node drains.
     ///
     /// # Errors
     /// [`PolicyError`] when the group has ended.
@@ -194,7 +194,6 @@ impl PolicyManager {
                 };
                 match event {
                     Ok(event) if matches!(*event, ClusterEvent::Policy { .. } | ClusterEvent::Changed(_)) => break,
-                    Ok(event) if matches!(*event, ClusterEvent::Round(_)) => self.activate_approved().await,
                     Ok(_) => {}
                     Err(RecvError::Lagged(_)) => break,
                     Err(RecvError::Closed) => return Ok(()),

@@ -5,12 +5,13 @@
 //! cluster. So a restored cluster, or a group that shrank to one super, preserves its policies and settings. See
 //! `protocol.md#policy-changes` and `protocol.md#settings`. With `run --watch-config`, edits also apply in a group.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use config::{Component, Config, PolicySource, builtin};
 use kernel::policies::decide::Slot;
 use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, SettingChange, State};
 
+use super::pending::{PendingChange, target};
 use super::staging::digest_of;
 use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection};
 
@@ -18,7 +19,9 @@ use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, d
 #[derive(Clone, Debug, Default)]
 pub(super) struct FileContent {
     settings: Vec<SettingChange>,
-    policies: Vec<(Slot, Digest)>,
+    policies: BTreeMap<Slot, Digest>,
+    /// The policies that were in the slots' last rollbacks when the file was read.
+    rolled_back: Vec<Digest>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -38,7 +41,6 @@ impl PolicyManager {
     pub async fn apply_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
         let content = self.read_file_content(config).await?;
-        self.waiting().retain(|slot, _| config.policies.contains_key(slot));
         let last = self.inner.last_file.lock().replace(content.clone());
         // A super that joins also sees a group of one for a moment: the founder, in the first entries of the log.
         let replica = self.inner.group.replica();
@@ -52,19 +54,13 @@ impl PolicyManager {
             self.store_file_content(last.as_ref().unwrap_or(&content)).await?;
             if last.is_none() {
                 let result = self.compare_file(config).await?;
-                for slot in config.policies.keys() {
-                    self.stage_builtin(*slot).await?;
-                }
+                self.stage_builtins(config).await?;
                 return Ok(result);
             }
         }
         let mut result = self.apply_settings(content.settings).await?;
-        for (slot, source) in &config.policies {
-            let outcome = self.apply_slot(*slot, source).await?;
-            self.note_result(*slot, source, &outcome);
-            result.slots.push((*slot, outcome));
-            self.stage_builtin(*slot).await?;
-        }
+        result.slots = self.apply_policies(config, differs_from_stored_file).await?;
+        self.stage_builtins(config).await?;
         Ok(result)
     }
 
@@ -83,11 +79,11 @@ impl PolicyManager {
     /// Applies the edits of the config file since this process last read it, in a group of any size. Other supers may
     /// apply the same edits at the same time.
     pub async fn apply_file_edits(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
+        let _guard = self.inner.change_lock.lock().await;
+        self.inner.group.linearizable().await?;
         let mut content = self.read_file_content(config).await?;
         let last = self.inner.last_file.lock().clone();
-        let last = &last.unwrap_or_else(|| content.clone());
-        self.waiting().retain(|slot, _| config.policies.contains_key(slot));
-        self.inner.group.linearizable().await?;
+        let mut last = last.unwrap_or_else(|| content.clone());
         let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
         let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
         let mut result = if changes.is_empty() {
@@ -99,36 +95,75 @@ impl PolicyManager {
             // Once the file is corrected, its valid edits must count as edits too.
             content.settings.clone_from(&last.settings);
         }
-        for (slot, source) in &config.policies {
-            let policy = |file: &FileContent| file.policies.iter().find(|(named, _)| named == slot).copied();
-            if policy(last) != policy(&content) {
-                let outcome = self.swap_when_ready(*slot, source).await?;
-                self.note_result(*slot, source, &outcome);
-                result.slots.push((*slot, outcome));
+        last.policies.retain(|slot, _| config.policies.contains_key(slot));
+        for (slot, policy) in &content.policies {
+            // The edit reaches this super late: another super has applied it, and an operator has rolled it back.
+            if content.rolled_back.contains(policy) && !last.rolled_back.contains(policy) {
+                last.policies.insert(*slot, *policy);
             }
         }
-        *self.inner.last_file.lock() = Some(content);
+        // An edited policy replaces the earlier one here only when its change ends, see `mark_applied`.
+        *self.inner.last_file.lock() = Some(FileContent { policies: last.policies.clone(), ..content });
+        result.slots = self.apply_policies(config, |_, slot, _, file| last.policies.get(&slot) != Some(&file)).await?;
         Ok(result)
     }
 
-    /// The cluster rejects an activation until enough nodes have compiled the policy.
-    async fn swap_when_ready(&self, slot: Slot, source: &PolicySource) -> Result<ProposalResult, PolicyError> {
-        for seconds in [1, 2, 4, 8, 16, 32] {
-            match self.swap(slot, source, AuthMethod::File).await {
-                Err(PolicyError::Rejected { .. }) => tokio::time::sleep(Duration::from_secs(seconds)).await,
-                result => return result,
-            }
+    /// Begins a change for each slot whose policy `is_edit` selects, and compares the others with the cluster. A
+    /// pending change continues as long as the file names its policy.
+    async fn apply_policies(
+        &self,
+        config: &Config,
+        is_edit: impl Fn(&State, Slot, &PolicySource, Digest) -> bool,
+    ) -> Result<Vec<(Slot, ProposalResult)>, PolicyError> {
+        self.pending().retain(|slot, _| config.policies.contains_key(slot));
+        let mut results = Vec::new();
+        for (&slot, source) in &config.policies {
+            let result = match self.read_source(source).await? {
+                Ok(bytes) => {
+                    let file = digest_of(&bytes, &source.config);
+                    let pending = self.pending().get(&slot).filter(|change| change.policy == file).cloned();
+                    let change = pending.or_else(|| {
+                        self.inner.group.read(|state| {
+                            is_edit(state, slot, source, file)
+                                .then(|| PendingChange::new(state, slot, source, bytes, AuthMethod::File))
+                        })
+                    });
+                    if let Some(change) = change {
+                        results.push((slot, self.advance_file_change(change).await?));
+                        continue;
+                    }
+                    self.inner.group.read(|state| compare_policy(state, slot, file))
+                }
+                Err(refused) => refused,
+            };
+            self.pending().remove(&slot);
+            log_result(slot, source, &result);
+            results.push((slot, result));
         }
-        self.swap(slot, source, AuthMethod::File).await
+        Ok(results)
+    }
+
+    /// Records that the change to this policy has ended, so that reading the same file again is no edit.
+    pub(super) async fn mark_applied(&self, slot: Slot, policy: Digest) -> Result<(), PolicyError> {
+        if self.inner.group.read(State::follows_file) {
+            self.operate(AuthMethod::File, "config file", Operation::StoreFilePolicy { slot, policy }).await?;
+        }
+        if let Some(last) = self.inner.last_file.lock().as_mut() {
+            last.policies.insert(slot, policy);
+        }
+        Ok(())
     }
 
     async fn read_file_content(&self, config: &Config) -> Result<FileContent, PolicyError> {
         let change = |(key, value): &(String, String)| SettingChange { key: key.clone(), value: value.clone() };
-        let mut content =
-            FileContent { settings: config.configured_settings.iter().map(change).collect(), policies: Vec::new() };
+        let rolled_back = self.inner.group.read(|state| {
+            Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.last_rollback.as_ref()?.from).collect()
+        });
+        let settings = config.configured_settings.iter().map(change).collect();
+        let mut content = FileContent { settings, policies: BTreeMap::new(), rolled_back };
         for (slot, source) in &config.policies {
             if let Ok(bytes) = self.read_source(source).await? {
-                content.policies.push((*slot, digest_of(&bytes, &source.config)));
+                content.policies.insert(*slot, digest_of(&bytes, &source.config));
             }
         }
         Ok(content)
@@ -167,52 +202,8 @@ impl PolicyManager {
                  cluster set {key} {file}"
             );
         }
-        let mut slots = Vec::new();
-        for (slot, source) in &config.policies {
-            let Ok(bytes) = self.read_source(source).await? else { continue };
-            let file = digest_of(&bytes, &source.config);
-            let row = self.inner.group.read(|state| state.slot(*slot).row.clone());
-            let target = row.scheduled.map_or(row.active, |scheduled| scheduled.policy);
-            let outcome = match target {
-                Some(target) if target == file => ProposalResult::Unchanged { policy: file },
-                Some(_) | None => ProposalResult::OverriddenByCluster { file, active: row.active },
-            };
-            self.note_result(*slot, source, &outcome);
-            slots.push((*slot, outcome));
-        }
+        let slots = self.apply_policies(config, |_, _, _, _| false).await?;
         Ok(ReloadResult { slots, settings: Vec::new(), settings_refused: None })
-    }
-
-    async fn apply_slot(&self, slot: Slot, source: &PolicySource) -> Result<ProposalResult, PolicyError> {
-        let bytes = match self.read_source(source).await? {
-            Ok(bytes) => bytes,
-            Err(refused) => return Ok(refused),
-        };
-        let file = digest_of(&bytes, &source.config);
-        let row = self.inner.group.read(|state| state.slot(slot).row.clone());
-        let is_current = |policy| row.active == policy || row.scheduled.is_some_and(|next| next.policy == policy);
-        // A new version of a builtin is no edit of the file. It replaces the old version, but not an operator's choice.
-        let is_overridden_builtin =
-            !is_current(row.file_policy) && row.file_policy.is_some_and(|policy| is_earlier_version(policy, source));
-        if row.file_policy == Some(file) || is_overridden_builtin {
-            return Ok(if is_current(Some(file)) {
-                ProposalResult::Unchanged { policy: file }
-            } else {
-                ProposalResult::OverriddenByCluster { file, active: row.active }
-            });
-        }
-        let outcome = self.stage_and_activate(slot, source, bytes, AuthMethod::File).await?;
-        match outcome {
-            ProposalResult::Unchanged { .. } | ProposalResult::Scheduled(_) => {
-                self.operate(AuthMethod::File, "config file", Operation::StoreFilePolicy { slot, policy: file })
-                    .await?;
-            }
-            // Do not store the file's policy, so that a corrected file counts as changed.
-            ProposalResult::Refused { .. }
-            | ProposalResult::Unapproved(_)
-            | ProposalResult::OverriddenByCluster { .. } => {}
-        }
-        Ok(outcome)
     }
 
     /// Applies the settings that changed in the file since it was last read.
@@ -250,14 +241,16 @@ impl PolicyManager {
         }
     }
 
-    /// Logs the result for a slot, and begins or ends its wait for approvals.
-    fn note_result(&self, slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
-        if let ProposalResult::Unapproved(unapproved) = outcome {
-            self.wait_for_approvals(unapproved, source.component.to_string());
-        } else {
-            self.waiting().remove(&slot);
+    async fn stage_builtins(&self, config: &Config) -> Result<(), PolicyError> {
+        for slot in config.policies.keys() {
+            match self.stage_builtin(*slot).await {
+                Err(error @ PolicyError::Rejected { .. }) => {
+                    tracing::warn!(slot = slot.name(), %error, "cannot stage the builtin policy");
+                }
+                result => result?,
+            }
         }
-        log_result(slot, source, outcome);
+        Ok(())
     }
 
     /// Stages the slot's builtin policy with its default config, if that was not done before. An automatic rollback
@@ -285,7 +278,24 @@ impl PolicyManager {
     }
 }
 
-fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
+/// Whether the policy differs from the one that the cluster has stored for the file of its only super.
+fn differs_from_stored_file(state: &State, slot: Slot, source: &PolicySource, file: Digest) -> bool {
+    let row = &state.slot(slot).row;
+    let Some(stored) = row.file_policy else { return true };
+    let is_current = row.active == Some(stored) || target(state, slot) == Some(stored);
+    // A new version of a builtin is no edit of the file. It replaces the old version, but not an operator's choice.
+    stored != file && (is_current || !is_earlier_version(stored, source))
+}
+
+fn compare_policy(state: &State, slot: Slot, file: Digest) -> ProposalResult {
+    if target(state, slot) == Some(file) {
+        ProposalResult::Unchanged { policy: file }
+    } else {
+        ProposalResult::OverriddenByCluster { file, active: state.slot(slot).row.active }
+    }
+}
+
+pub(super) fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
     let (slot, component) = (slot.name(), source.component.to_string());
     match outcome {
         ProposalResult::Unchanged { policy } => tracing::info!(slot, component, %policy, "policy unchanged"),
@@ -307,9 +317,9 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
                 "policy scheduled"
             );
         }
-        // The alert has the approvers and their command.
-        ProposalResult::Unapproved(unapproved) => {
-            tracing::info!(slot, component, policy = %unapproved.policy, "policy staged; waiting for approvals");
+        ProposalResult::Waiting(waiting) => {
+            let why = waiting.alert().summary;
+            tracing::info!(slot, component, why, "policy change pending; keeping the active policy meanwhile");
         }
         ProposalResult::Refused { findings, .. } => {
             let why = findings.join("; ");

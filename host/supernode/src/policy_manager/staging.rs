@@ -7,15 +7,14 @@ use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, Operation, Rejection, Removed, Reply, RoundId, Stage};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
-use super::{PolicyError, PolicyManager, Preparation, Unapproved, approvals, ignore_retryable, lines};
+use super::pending::{PendingChange, RETRY_INTERVAL};
+use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it checks that.
-const READY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of proposing a policy for a slot.
 #[derive(Clone, Debug)]
@@ -32,8 +31,8 @@ pub enum ProposalResult {
     },
     /// The policy will be active from a later round on.
     Scheduled(Scheduled),
-    /// The policy is staged, but lacks approvals; the active policy stays.
-    Unapproved(Unapproved),
+    /// The policy is not accepted by the cluster yet; the active policy stays meanwhile.
+    Waiting(Waiting),
     /// The policy cannot be read or failed admission; the active policy stays.
     Refused {
         /// The file or the builtin that contains the policy.
@@ -73,60 +72,26 @@ impl PolicyManager {
     /// Stages a policy and schedules it for its slot, from the earliest round that the cluster's settings allow.
     ///
     /// # Errors
-    /// [`PolicyError`] when the cluster rejects or does not answer a step. An invalid component is not an error: the
-    /// result is then [`ProposalResult::Refused`].
+    /// [`PolicyError`] when the group has ended. An invalid component is not an error: the result is then
+    /// [`ProposalResult::Refused`].
     pub async fn swap(&self, slot: Slot, source: &PolicySource, by: AuthMethod) -> Result<ProposalResult, PolicyError> {
         let _guard = self.inner.change_lock.lock().await;
-        match self.read_source(source).await? {
-            Ok(bytes) => self.stage_and_activate(slot, source, bytes, by).await,
-            Err(refused) => Ok(refused),
-        }
-    }
-
-    pub(super) async fn stage_and_activate(
-        &self,
-        slot: Slot,
-        source: &PolicySource,
-        bytes: Arc<[u8]>,
-        by: AuthMethod,
-    ) -> Result<ProposalResult, PolicyError> {
-        let policy = digest_of(&bytes, &source.config);
-        if self.inner.group.read(|state| approvals::target(state, slot)) == Some(policy) {
-            return Ok(ProposalResult::Unchanged { policy });
-        }
-        let (unapproved, is_staged) =
-            self.inner.group.read(|state| (Unapproved::of(state, slot, policy), state.policies.contains_key(&policy)));
-        // A policy that waits for approvals is staged only once, however often the file is read.
-        if (unapproved.is_none() || !is_staged)
-            && let Err(findings) = self.stage(slot, bytes, &source.config, by, None).await?
-        {
-            return Ok(ProposalResult::Refused { component: source.component.to_string(), findings: lines(&findings) });
-        }
-        if let Some(unapproved) = unapproved {
-            return Ok(ProposalResult::Unapproved(unapproved));
-        }
-        let name = self.inner.group.read(|state| {
-            let row = state.policies.get(&policy);
-            row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
-        });
-        let operation = Operation::Activate { slot, policy, round: None };
+        let bytes = match self.read_source(source).await? {
+            Ok(bytes) => bytes,
+            Err(refused) => return Ok(refused),
+        };
+        let mut change = self.inner.group.read(|state| PendingChange::new(state, slot, source, bytes, by));
         let began = Instant::now();
-        let reply = loop {
-            match self.operate(by, &source.component.to_string(), operation.clone()).await {
-                // Other nodes are still compiling the policy. A config file must not delay a start or a reload.
-                Err(PolicyError::Rejected {
-                    reject: Rejection::NotReady { .. } | Rejection::ValidatorsNotReady { .. },
-                    ..
-                }) if by != AuthMethod::File && began.elapsed() < READY_TIMEOUT => {
-                    tokio::time::sleep(READY_INTERVAL).await
+        loop {
+            match self.advance(&mut change).await? {
+                ProposalResult::Waiting(Waiting { obstacle, .. })
+                    if !matches!(obstacle, Obstacle::Approvers { .. }) && began.elapsed() < READY_TIMEOUT =>
+                {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
-                reply => break reply?,
+                result => return Ok(result),
             }
-        };
-        let Reply::From { round: first_round, memory_empty, strikes_reset } = reply else {
-            return Err(unexpected_reply("activating", &reply));
-        };
-        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory_empty, strikes_reset }))
+        }
     }
 
     /// Stages a component with a config as a candidate of a slot. This super admits and replicates it; then each super
@@ -287,7 +252,7 @@ pub fn describe_memory_reset(memory_empty: u64, strikes_reset: u64) -> String {
     }
 }
 
-fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {
+pub(super) fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {
     let what = format!("unexpected reply to {step}: {reply:?}");
     PolicyError::Rejected { step, reject: Rejection::Malformed { what } }
 }

@@ -87,7 +87,7 @@ impl Startup {
         Ok(())
     }
 
-    /// Starts the tasks that run shadows and compile new policies.
+    /// Starts the tasks that run shadows, compile new policies and activate those of the config file.
     fn run_policies(&self, events: Events, tasks: &Tasks) {
         let part = &self.part;
         let runner = Box::new(ShadowRunner {
@@ -100,6 +100,7 @@ impl Startup {
         });
         tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
         tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
+        tasks.spawn("pending policy changes", part.policies.clone().run_pending_changes(tasks.draining()));
     }
 
     /// Updates the address of this super in the cluster's state, and so in the directory, after the super has moved.

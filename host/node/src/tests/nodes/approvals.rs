@@ -14,7 +14,7 @@ fn with_ban_rounds(mut config: Config, rounds: u64) -> Config {
 async fn reload_unapproved(node: &Node, config: &Config) -> Digest {
     let reload = reload_config(node, config).await.unwrap();
     let found = reload.slots.iter().find(|(slot, _)| *slot == Slot::Ban);
-    let Some((_, ProposalResult::Unapproved(unapproved))) = found else { panic!("{reload:?}") };
+    let Some((_, ProposalResult::Waiting(unapproved))) = found else { panic!("{reload:?}") };
     unapproved.policy
 }
 

@@ -76,6 +76,11 @@ impl TestCluster {
         supernode.node = Some(crate::start(supernode.config.clone(), options).await.unwrap());
     }
 
+    /// The config with which a super starts.
+    pub(super) fn config_mut(&mut self, at: usize) -> &mut Config {
+        &mut self.supers[at].config
+    }
+
     pub(super) async fn kill(&mut self, at: usize) {
         self.supers[at].node.take().unwrap().kill().await;
     }

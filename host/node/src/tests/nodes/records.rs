@@ -33,12 +33,12 @@ mod idempotency;
 mod unsealed;
 
 /// A validator's key, config and disk, which outlive its node.
-struct TestValidator {
+pub(super) struct TestValidator {
     key: NodeKey,
     config: Config,
     disk: Disk,
     faults: Arc<ValidatorFaults>,
-    node: Option<Node>,
+    pub(super) node: Option<Node>,
 }
 
 impl TestValidator {
@@ -61,7 +61,7 @@ impl TestValidator {
         validator
     }
 
-    async fn start(&mut self) {
+    pub(super) async fn start(&mut self) {
         let options = StartOptions {
             key: Some(self.key.clone()),
             records: Some(self.disk.clone()),
@@ -76,13 +76,13 @@ impl TestValidator {
     }
 }
 
-async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
+pub(super) async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
     let leader = cluster.leader().await;
     leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap()
 }
 
 /// Starts supers and validators, and waits until each validator is connected to all supers.
-async fn start_cluster(supers: usize, validators: u8) -> (TestCluster, Vec<TestValidator>) {
+pub(super) async fn start_cluster(supers: usize, validators: u8) -> (TestCluster, Vec<TestValidator>) {
     let cluster = TestCluster::of(supers, 500).await;
     let mut all = Vec::new();
     for number in 1..=validators {
@@ -148,7 +148,7 @@ async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     record
 }
 
-async fn stop_all(cluster: TestCluster, validators: Vec<TestValidator>, others: Vec<Node>) {
+pub(super) async fn stop_all(cluster: TestCluster, validators: Vec<TestValidator>, others: Vec<Node>) {
     end(others).await;
     for validator in validators {
         if let Some(node) = validator.node {

@@ -1,0 +1,83 @@
+//! What a policy waits for before the cluster activates it, and the alert that reports it.
+
+use api::view::{Alert, AlertCode};
+use kernel::policies::approval::ApprovalError;
+use kernel::policies::decide::Slot;
+use kernel::{Digest, Rejection, State};
+
+/// A policy that the cluster does not accept yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Waiting {
+    pub slot: Slot,
+    pub policy: Digest,
+    pub obstacle: Obstacle,
+}
+
+/// Why the cluster does not activate a policy yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Too few approvers have signed. `missing` has the names of the others.
+    Approvers { signed: u32, needed: u32, missing: Vec<String> },
+    /// Too few supers have compiled the policy.
+    Supers { ready: usize, needed: usize },
+    /// Too few validators have compiled the signing policy.
+    Validators { ready: usize, needed: usize },
+    /// The return from a failed policy takes effect first.
+    AutomaticReturn,
+    /// The cluster rejected or did not answer a step, with this message.
+    FailedStep(String),
+}
+
+impl Obstacle {
+    /// Predicts why the cluster would reject the activation, which keeps futile attempts out of the log. `None` if it
+    /// would accept it, or if the policy is not staged.
+    pub(super) fn of(state: &State, slot: Slot, policy: Digest) -> Option<Self> {
+        let row = state.policies.get(&policy).filter(|row| row.slot == slot)?;
+        if let Err(Rejection::Approval(ApprovalError::TooFew { signed, needed, missing })) =
+            state.check_approved(&policy)
+        {
+            return Some(Self::Approvers { signed, needed, missing });
+        }
+        let seats = &state.meta.seats;
+        let ready = seats.iter().filter(|holder| row.ready_seats.contains(&holder.seat)).count();
+        let needed = seats.len() / 2 + 1;
+        if ready < needed {
+            return Some(Self::Supers { ready, needed });
+        }
+        let ready = row.ready_validators.iter().filter(|node| state.validators.get(node).is_some()).count();
+        if slot == Slot::Signing && ready < state.quorum() {
+            return Some(Self::Validators { ready, needed: state.quorum() });
+        }
+        state.slot(slot).row.scheduled.filter(|scheduled| scheduled.is_rollback).map(|_| Self::AutomaticReturn)
+    }
+}
+
+impl Waiting {
+    /// What is missing, and how to provide it.
+    pub fn alert(&self) -> Alert {
+        let Self { slot, policy, obstacle } = self;
+        let (status, remedy) = match obstacle {
+            Obstacle::Approvers { signed, needed, missing } => (
+                format!("has {signed} of {needed} approvals, so it is only staged"),
+                format!("approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`", missing.join(", ")),
+            ),
+            Obstacle::Supers { ready, needed } => (
+                format!("waits for supers: {ready} of the required {needed} have compiled it"),
+                "start the supers that are down, and see `pingward policy list` for those that cannot run it".into(),
+            ),
+            Obstacle::Validators { ready, needed } => (
+                format!("waits for validators: {ready} of the required {needed} have compiled it"),
+                "start the validators that are down, and see `pingward policy list` for those that cannot run it"
+                    .into(),
+            ),
+            Obstacle::AutomaticReturn => {
+                ("waits for the automatic return from a failed policy".into(), "wait for two rounds".to_owned())
+            }
+            Obstacle::FailedStep(error) => {
+                (format!("waits for the cluster: {error}"), "correct the cause if it persists".to_owned())
+            }
+        };
+        let summary = format!("the {slot} policy {policy} of the config file {status}");
+        AlertCode::PolicyUnapproved.alert(summary, format!("{remedy}; this super then activates it")).about(slot)
+    }
+}
