@@ -31,6 +31,17 @@ impl<'a> Record<'a> {
     pub fn is_json(&self) -> bool {
         wellformed::is_json(self.body)
     }
+
+    /// The source text of the value at a JSON pointer (RFC 6901), such as `"note"` with its quotes for `/kind`.
+    ///
+    /// `None` if there is no such value, or the body is not JSON. Keys are compared as they are written: one with an
+    /// escape sequence does not match its decoded form. If a key occurs twice, the first value is returned.
+    #[must_use]
+    #[inline]
+    pub fn json(&self, pointer: &str) -> Option<&'a str> {
+        let (value, _) = wellformed::find(self.body, pointer)?;
+        str::from_utf8(value).ok().filter(|_| self.is_json())
+    }
 }
 
 /// The records of a batch in order: 1 to 512 records with at most 1 MiB of bodies (a cluster setting).
@@ -71,5 +82,24 @@ impl<'a> Records<'a> {
                 body: &record.body,
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn field_is_read_only_from_a_body_that_is_json() {
+        let json = |body: &'static [u8], pointer| {
+            Record { sequence: 1, author: &[0; 32], digest: &[0; 32], expires_ms: 0, body }.json(pointer)
+        };
+        let body = br#"{"kind": "note", "sizes": [1, 20], "kind": "other"}"#;
+        assert_eq!(json(body, "/kind"), Some(r#""note""#));
+        assert_eq!(json(body, "/sizes/1"), Some("20"));
+        assert_eq!(json(body, "/missing"), None);
+        for body in [&br#"{"a":1"#[..], br#"{"a":1} x"#, b"{\"a\":1,\"b\":\"\xff\"}", b""] {
+            assert_eq!(json(body, "/a"), None, "{body:?}");
+        }
     }
 }
