@@ -44,7 +44,7 @@ pub(super) struct SimulatedCluster {
     now_ms: u64,
     /// The last log lines of the policy.
     pub(super) log: Vec<String>,
-    /// Faults of the policy, each with the round of the case.
+    /// Faults of the policy, each with the number of its round as the policy saw it.
     pub(super) faults: Vec<(u64, Fault)>,
     /// The first failed call with members. If there is none, the first failed call without members.
     pub(super) failed_call: Option<Box<FailedCall>>,
@@ -67,7 +67,7 @@ impl SimulatedCluster {
         let outcome = self.state.apply(LogIndex(self.state.meta.applied.0 + 1), command);
         for event in outcome.events {
             if let ClusterEvent::Round(record) = event {
-                let round = record.round.0.saturating_sub(1);
+                let round = record.round.0;
                 let faults = record.slots.iter().filter_map(|slot| slot.fault.clone());
                 self.faults.extend(faults.map(|fault| (round, fault)));
                 self.last_round = Some(*record);

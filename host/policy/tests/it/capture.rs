@@ -47,9 +47,10 @@ fn fault_in_a_case_is_reduced_to_one_member_and_reproduced() {
          start.strikes = [0, 0, 5, 0]\nexpect.standing = [\"good\", \"good\", \"good\", \"good\"]\n",
         &component,
     );
-    assert!(result.differences.iter().any(|line| line.starts_with("the policy failed: round 1: trap: ")), "{result:?}");
+    assert!(result.differences.iter().any(|line| line.starts_with("the policy failed: round 2: trap: ")), "{result:?}");
     let failing = result.failed_call.expect("the failed call is missing");
     assert_eq!((failing.inputs.members.len(), failing.fault.kind.name()), (4, "trap"));
+    assert_eq!(failing.inputs.round.number, 2, "the message names another round than the policy saw");
     let policy = prepare(engine(), Slot::Ban, &component, "{}", &limits()).unwrap();
     let minimal = failing.minimize(&policy).unwrap();
     assert_eq!((minimal.positions.as_slice(), minimal.population), ([2].as_slice(), 4));
