@@ -12,7 +12,11 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::decide::Slot;
 
 pub fn create_engine() -> Result<policy::Engine, Failure> {
-    compiler::engine(compiler::author_compiler(), None)
+    create_engine_with(None)
+}
+
+pub fn create_engine_with(cache: Option<policy::Cache>) -> Result<policy::Engine, Failure> {
+    compiler::engine(compiler::author_compiler(), cache)
         .map_err(|error| Failure::plain(format!("cannot start the engine: {error}")))
 }
 
