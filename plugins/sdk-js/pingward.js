@@ -7,8 +7,7 @@
 // before the first member and can look at all of them, and for a reward policy, `tariff()`.
 //
 // `reviewOne` returns 0 to sign a record, or a code from `about.reason` to refuse it. A batch has `number`, `round`,
-// `orderedMs` and `setSize`; a record `index`, `sequence`, `author` and `digest` (32 bytes each), `expiresMs` and
-// `body`, a Uint8Array of 0 to 65,536 bytes.
+// `orderedMs` and `setSize`; a record is a `SubmittedRecord`.
 //
 // A check exports `configure`, `about`, `prepareOne(seed, nowMs)` and `judgeReply(reply)`. The last two run in different
 // instances. `prepareOne` gets 32 random bytes and returns a request with any of the fields `method`, `path`, `headers`
@@ -16,8 +15,8 @@
 // `Reply`, and returns `{ outcome, reason, value }`. The last two fields are optional. `value` is an integer, which
 // replaces `{number}`, `{seconds}` or `{micros}` in the reason's text.
 //
-// The same inputs must give the same result. There is no clock (`Date.now()` is a fault), no timer and no file.
-// `Math.random()` returns the same numbers in every round: derive random numbers from `round.seed`.
+// The same inputs must give the same result. There is no clock, no timer and no file, and `Date.now()` and
+// `Math.random()` throw: use `round.nowMs`, and derive random numbers from `round.seed`.
 // Numbers are exact up to 2^53. Use integers, and divide with `Math.floor`.
 
 /** The presence of a member in a round. */
@@ -163,6 +162,79 @@ function charactersOf(bytes) {
   return text;
 }
 
+/** Like `textOf`, with built-in functions. */
+function decode(bytes) {
+  const escaped = escape(charactersOf(bytes));
+  try {
+    return decodeURIComponent(escaped);
+  } catch {
+    return null;
+  }
+}
+
+/** Maximum nesting of lists and objects, as in Rust. Much deeper JSON would overflow the interpreter's stack. */
+const JSON_DEPTH = 128;
+
+function isTooDeep(text) {
+  // Most texts have too few brackets to need the loop, which costs more fuel than parsing.
+  if (text.split('[').length + text.split('{').length - 2 <= JSON_DEPTH) return false;
+  let depth = 0;
+  for (const bracket of text.replace(/\\./g, '').replace(/"[^"]*"|[^[\]{}"]+/g, '')) {
+    depth += bracket === '[' || bracket === '{' ? 1 : -1;
+    if (depth > JSON_DEPTH) return true;
+  }
+  return false;
+}
+
+/** The value of a JSON text in UTF-8; undefined if the bytes are something else. */
+function parseJson(bytes) {
+  const text = decode(bytes);
+  if (text === null || isTooDeep(text)) return undefined;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** A record, as its author submitted it. */
+export class SubmittedRecord {
+  #parsed;
+
+  constructor({ sequence, author, digest, expiresMs, body }, index) {
+    /** Index in the batch. */
+    this.index = index;
+    /** Number of the record in the order of all records. */
+    this.sequence = Number(sequence);
+    /** The author's key, 32 bytes. */
+    this.author = author;
+    /** Identifies the record, 32 bytes. */
+    this.digest = digest;
+    /** Latest time for ordering the record, in ms since 1970. */
+    this.expiresMs = Number(expiresMs);
+    /** A Uint8Array of 0 to 65,536 bytes. */
+    this.body = body;
+  }
+
+  /**
+   * The value at a JSON pointer (RFC 6901), such as `/kind`; undefined if there is none, or the body is not JSON. If a
+   * key occurs twice, the last value is returned.
+   */
+  json(pointer) {
+    const [start, ...steps] = pointer.split('/');
+    if (start !== '') return undefined;
+    this.#parsed ??= { value: parseJson(this.body) };
+    let { value } = this.#parsed;
+    for (const step of steps) {
+      const key = step.replaceAll('~1', '/').replaceAll('~0', '~');
+      // Inherited properties and the length of a list are not enumerable, and are no part of the JSON.
+      if (typeof value !== 'object' || value === null || !{}.propertyIsEnumerable.call(value, key)) return undefined;
+      value = value[key];
+    }
+    return value;
+  }
+}
+
 /** The answer of a service to a check. The member chooses every byte of it. */
 export class Reply {
   constructor({ seed, status, headers, body, truncated, sentUs, receivedUs }) {
@@ -194,12 +266,7 @@ export class Reply {
 
   /** The body as text; null if it is not UTF-8. */
   text() {
-    const escaped = escape(charactersOf(this.body));
-    try {
-      return decodeURIComponent(escaped);
-    } catch {
-      return null;
-    }
+    return decode(this.body);
   }
 }
 

@@ -1,7 +1,29 @@
 // Connects the contract with a policy. The entry module that `pingward policy build` generates imports this one.
-import { About, Config, Refusal, Reply, Row, Standing, USUAL_TARIFF, bytesOf, connect } from './pingward.js';
+import {
+  About, Config, Refusal, Reply, Row, Standing, SubmittedRecord, USUAL_TARIFF, bytesOf, connect,
+} from './pingward.js';
 
 const { BANNED, GOOD, PROBATION } = Standing;
+
+// Without these replacements, reading the clock would trap without a message, and the random numbers would repeat in
+// every round.
+function noClock() {
+  throw new Error(
+    'a policy has no clock, because the same inputs must give the same result: use round.nowMs, batch.orderedMs, ' +
+      'or in a check nowMs and reply.receivedUs',
+  );
+}
+Date.now = noClock;
+globalThis.Date = new Proxy(Date, {
+  apply: noClock,
+  construct: (date, parts, subclass) => (parts.length === 0 ? noClock() : Reflect.construct(date, parts, subclass)),
+});
+Math.random = () => {
+  throw new Error(
+    'a policy has no Math.random(), because the same inputs must give the same result: derive numbers from ' +
+      'round.seed, record.digest, or the seed of a check',
+  );
+};
 
 /** The interface `ban`. */
 export function ban(rule, name, version, write) {
@@ -65,9 +87,8 @@ export function signing(rule, name, version, write) {
         const { batch: number, round, orderedMs, setSize } = context;
         const batch = { number: Number(number), round: Number(round), orderedMs: Number(orderedMs), setSize };
         const codes = new Uint16Array(records.length);
-        records.forEach(({ sequence, author, digest, expiresMs, body }, index) => {
-          const record = { index, sequence: Number(sequence), author, digest, expiresMs: Number(expiresMs), body };
-          const reason = rule.reviewOne(batch, record);
+        records.forEach((record, index) => {
+          const reason = rule.reviewOne(batch, new SubmittedRecord(record, index));
           codes[index] = reason;
           if (codes[index] !== reason) {
             throw new TypeError(`decision for record ${index}: it is ${reason}; it must be 0 or what about.reason returned`);

@@ -2,22 +2,28 @@
 //
 // Change `judgeOne`, and the expected results in cases.toml. `pingward policy build .` builds the component.
 import { Presence, Standing, stay } from './pingward/pingward.js';
+/** @import * as sdk from './pingward/pingward.js' */
 
 /** Value from the config. */
-let limit;
+let limit = 0;
 
 /** Reason codes. */
-let missed;
+let missed = 0;
 
+/** @type {sdk.Configure} */
 export function configure(config) {
   limit = config.integer('limit', 3, 1, 1000);
 }
 
+/** @type {sdk.Describe} */
 export function about(about) {
   missed = about.reason(`missed ${limit} rounds in a row`);
 }
 
-/** The decision on a member after a round. */
+/**
+ * The decision on a member after a round.
+ * @type {sdk.JudgeOne}
+ */
 export function judgeOne(round, row, memory) {
   const { presence } = row;
   if (presence === Presence.UP) return { standing: Standing.GOOD, strikes: 0, until: 0, reason: 0 };

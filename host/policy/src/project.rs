@@ -26,9 +26,14 @@ macro_rules! files {
 
 /// Embedded manifests are called `manifest.toml`: cargo would leave a folder with a `Cargo.toml` out of this package.
 const SDK_MANIFEST: (&str, &str) = ("plugins/sdk/Cargo.toml", include_str!("../embedded/plugins/sdk/manifest.toml"));
-/// Sources of the Rust SDK.
-const SDK_FILES: [(&str, &str); 22] = files![
-    "plugins/sdk/src/bindings.rs",
+/// The SDK's bindings with their macros expanded, so that a project does not have to compile the generator.
+/// `.ci/bindings --update` writes the file.
+///
+/// The SDK in this repository keeps the macros. The names of a component's symbols depend on the features of its
+/// dependencies, so the built-in policies would get new digests, and every upgraded cluster would swap its policies.
+const SDK_BINDINGS: (&str, &str) = ("plugins/sdk/src/bindings.rs", include_str!("../embedded/bindings.rs.txt"));
+/// The other sources of the Rust SDK.
+const SDK_FILES: [(&str, &str); 21] = files![
     "plugins/sdk/src/check.rs",
     "plugins/sdk/src/check/exchange.rs",
     "plugins/sdk/src/check/export.rs",
@@ -72,7 +77,8 @@ const C_FILES: [(&str, &str); 12] = files![
 ];
 
 /// Files of the JavaScript SDK.
-const JS_FILES: [(&str, &str); 2] = files!["plugins/sdk-js/pingward.js", "plugins/sdk-js/serve.js"];
+const JS_FILES: [(&str, &str); 3] =
+    files!["plugins/sdk-js/pingward.d.ts", "plugins/sdk-js/pingward.js", "plugins/sdk-js/serve.js"];
 
 macro_rules! template {
     ($folder:literal, $manifest:literal, $source:literal) => {
@@ -189,7 +195,10 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
         ("pingward/Cargo.toml".into(), sdk_workspace()?),
     ];
     files.extend(
-        SDK_FILES.iter().chain([&SDK_MANIFEST]).map(|(path, text)| (Path::new("pingward").join(path), (*text).into())),
+        SDK_FILES
+            .iter()
+            .chain([&SDK_MANIFEST, &SDK_BINDINGS])
+            .map(|(path, text)| (Path::new("pingward").join(path), (*text).into())),
     );
     files.extend(contract(&Path::new("pingward").join(SDK).join("wit")));
     Ok(files)
@@ -221,6 +230,7 @@ fn javascript(slot: Slot, name: &str) -> Files {
         ("package.json".into(), manifest.replace(cases(slot).0, name)),
         ("package-lock.json".into(), lock.replace(cases(Slot::Ban).0, name)),
         ("rule.js".into(), template.source.into()),
+        ("tsconfig.json".into(), include_str!("../embedded/plugins/template-js/tsconfig.json").into()),
         (
             "README.md".into(),
             readme([page!("template-js"), page!("template-signing-js"), page!("template-check-js")], slot, name),
@@ -268,7 +278,8 @@ fn write(dir: &Path, files: &[(PathBuf, String)]) -> Result<(), ProjectError> {
     Ok(())
 }
 
-/// A workspace manifest for the SDK, with only those dependencies that the SDK uses.
+/// A workspace manifest for the SDK, with only those dependencies that the SDK uses, and without the generator of
+/// bindings.
 fn sdk_workspace() -> Result<String, ProjectError> {
     let invalid = |part: &str| ProjectError::Workspace(format!("invalid {part}"));
     let root: Table = WORKSPACE.parse().map_err(|_| invalid("TOML"))?;
@@ -277,6 +288,8 @@ fn sdk_workspace() -> Result<String, ProjectError> {
     let used = SDK_MANIFEST.1;
     let mut dependencies = part("dependencies")?;
     dependencies.retain(|name, _| used.contains(&format!("\n{name}.workspace")));
+    let features = dependencies.get_mut("wit-bindgen").and_then(|entry| entry.get_mut("features")?.as_array_mut());
+    features.ok_or_else(|| invalid("features of wit-bindgen"))?.retain(|feature| feature.as_str() != Some("macros"));
     let mut out = Table::new();
     out.insert("resolver".into(), "3".into());
     out.insert("members".into(), vec![SDK].into());
@@ -296,7 +309,8 @@ mod tests {
     #[test]
     fn project_contains_all_sdk_files() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let sdks = [("plugins/sdk/src", &SDK_FILES[..]), ("plugins/sdk-c", &C_FILES), ("plugins/sdk-js", &JS_FILES)];
+        let rust = [&SDK_FILES[..], &[SDK_BINDINGS]].concat();
+        let sdks = [("plugins/sdk/src", &rust[..]), ("plugins/sdk-c", &C_FILES), ("plugins/sdk-js", &JS_FILES)];
         for (folder, files) in sdks {
             let (mut existing, mut pending) = (Vec::new(), vec![folder.to_string()]);
             while let Some(path) = pending.pop() {
@@ -326,6 +340,8 @@ mod tests {
             let sdk: Table = fs::read_to_string(dir.join("pingward/Cargo.toml")).unwrap().parse().unwrap();
             let dependencies = sdk["workspace"]["dependencies"].as_table().unwrap();
             assert_eq!(dependencies.keys().collect::<Vec<_>>(), ["wit-bindgen"]);
+            assert_eq!(dependencies["wit-bindgen"]["features"], vec!["realloc"].into());
+            assert!(!fs::read_to_string(dir.join("pingward").join(SDK_BINDINGS.0)).unwrap().contains("generate!("));
             assert!(WIT_FILES.iter().all(|(path, _)| dir.join("pingward/plugins/sdk/wit").join(path).exists()));
             assert!(matches!(project(&dir, "tempo-7", slot, Language::Rust), Err(ProjectError::Exists { .. })));
         }

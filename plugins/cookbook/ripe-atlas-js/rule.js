@@ -3,15 +3,17 @@
 // The same policy as ../ripe-atlas, which explains it in detail. Config, decisions, reasons and memory are equal, so
 // either one can replace the other on a live network.
 import { Presence, refuse } from './pingward/pingward.js';
+/** @import * as sdk from './pingward/pingward.js' */
 
 const MINUTE_MS = 60_000;
 
 /** Values from the config. */
-let creditsPerMinute, anchorClass, anchorFactor, postSecs;
+let creditsPerMinute = 0, anchorClass = 0, anchorFactor = 0, postSecs = 0;
 
 /** Reason codes. */
-let posted, counted, down, unknown, notPaid;
+let posted = 0, counted = 0, down = 0, unknown = 0, notPaid = 0;
 
+/** @type {sdk.Configure} */
 export function configure(config) {
   creditsPerMinute = config.integer('credits_per_minute', 15, 0, MINUTE_MS);
   anchorClass = config.integer('anchor_class', 1, 0, 4_294_967_295);
@@ -26,6 +28,7 @@ export function configure(config) {
   }
 }
 
+/** @type {sdk.Describe} */
 export function about(about) {
   // Connected time in milliseconds that is not posted as points yet.
   about.memory(4, 'ripe-atlas/1');
@@ -37,14 +40,18 @@ export function about(about) {
 }
 
 /** Whether the time passed a multiple of `post_secs` since the previous settlement. */
-let isPosted;
+let isPosted = false;
 
+/** @type {sdk.Before} */
 export function before(round) {
-  const period = (ms) => Math.floor(ms / (postSecs * 1000));
+  const period = (/** @type {number} */ ms) => Math.floor(ms / (postSecs * 1000));
   isPosted = postSecs === 0 || period(round.nowMs) !== period(Math.max(round.nowMs - round.elapsedMs, 0));
 }
 
-/** The payment for a member in a round. */
+/**
+ * The payment for a member in a round.
+ * @type {sdk.PayOne}
+ */
 export function payOne(round, row, memory) {
   const { presence } = row;
   if (presence === Presence.UNKNOWN) return { points: 0, reason: unknown };

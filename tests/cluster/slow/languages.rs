@@ -55,7 +55,7 @@ fn sdk_carries_every_field_of_a_check(folder: &Path, file: &str, source: &str) {
 fn check_in_rust_passes_its_cases() {
     let folder = tempfile::tempdir().unwrap();
     run_ok(folder.path(), &["policy", "new", "my-check", "--slot", "check"]);
-    // This folder outlives the test, so the SDK's macros are compiled only once.
+    // This folder outlives the test, so the SDK's dependency is compiled only once.
     let done = run(folder.path(), &["policy", "build", "my-check", "--target-dir", env!("CARGO_TARGET_TMPDIR")]);
     let stderr = String::from_utf8_lossy(&done.stderr);
     if stderr.contains("lacks the target") {

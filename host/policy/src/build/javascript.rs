@@ -142,7 +142,8 @@ fn revision(tool: &str, sources: &[(String, String)]) -> String {
     Digest::of(inputs.as_bytes()).to_string()
 }
 
-/// Generates the module that connects the policy with the contract.
+/// Generates the module that connects the policy with the contract. It imports the SDK first, which disables the clock
+/// before any code of the policy runs.
 fn entry(manifest: &Manifest, slot: Slot, dir: &Path, wit: &str) -> Result<String, BuildError> {
     let mut resolve = Resolve::default();
     let package = resolve
@@ -152,8 +153,8 @@ fn entry(manifest: &Manifest, slot: Slot, dir: &Path, wit: &str) -> Result<Strin
     let quoted = |text: &str| serde_json::to_string(text).map_err(|error| manifest_error(dir, error.to_string()));
     Ok(format!(
         "import {{ write }} from '{log}';\n\
-         import * as rule from './rule.js';\n\
          import {{ {slot} as interfaceOf }} from './pingward/serve.js';\n\
+         import * as rule from './rule.js';\n\
          export const {slot} = interfaceOf(rule, {}, {}, write);\n",
         quoted(&manifest.name)?,
         quoted(&manifest.version)?,
@@ -316,8 +317,8 @@ mod tests {
         let entry = entry(&manifest, Slot::Ban, Path::new("x"), "package a:b@7.8.9; interface log {}").unwrap();
         assert_eq!(
             entry,
-            "import { write } from 'a:b/log@7.8.9';\nimport * as rule from './rule.js';\nimport { ban as interfaceOf } \
-             from './pingward/serve.js';\nexport const ban = interfaceOf(rule, \"a\\\"b\", \"1\", write);\n"
+            "import { write } from 'a:b/log@7.8.9';\nimport { ban as interfaceOf } from './pingward/serve.js';\n\
+             import * as rule from './rule.js';\nexport const ban = interfaceOf(rule, \"a\\\"b\", \"1\", write);\n"
         );
     }
 }
