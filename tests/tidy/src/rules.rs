@@ -91,7 +91,36 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/profile", &[]),
     ("host/raft", &["kernel", "wire", "store"]),
     ("host/config", &["kernel"]),
-    ("host/api", &["kernel", "wire", "store", "config"]),
+    (
+        "host/api",
+        &[
+            "kernel",
+            "wire",
+            "store",
+            "config",
+            "pingward-sdk",
+            "reward-flat",
+            "ban-strikes",
+            "sign-basic",
+            "check-http",
+            "check-tcp",
+            "check-ntp",
+            "reward-table",
+            "tor-flags",
+            "solana-tvc",
+            "ripe-atlas",
+            "network-share",
+            "rpc-lag",
+            "ban-uptime",
+            "ntp-pool",
+            "cosmos-window",
+            "storj-online",
+            "oxen-credit",
+            "lido-csm",
+            "rpc-ban",
+            "check-dns",
+        ],
+    ),
     ("host/net", &["kernel", "wire", "store", "config", "api"]),
     ("host/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
     ("host/server", &["kernel", "config", "api", "net", "rest"]),
@@ -158,6 +187,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/sdk", &[]),
     ("plugins/reward-flat", &["pingward-sdk"]),
     ("plugins/ban-strikes", &["pingward-sdk"]),
+    ("plugins/reward-table", &["pingward-sdk"]),
+    ("plugins/ban-uptime", &["pingward-sdk"]),
     ("plugins/sign-basic", &["pingward-sdk"]),
     ("plugins/check-http", &["pingward-sdk"]),
     ("plugins/check-tcp", &["pingward-sdk"]),
@@ -210,14 +241,13 @@ fn crates_import_only_lower_layers() {
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }
-    // `host/policy` may use plugins as crates only in its tests, which compare them with their components.
-    let policy = members.iter().find(|(folder, _)| folder == "host/policy").map(|(_, m)| m).unwrap();
-    let built = table(policy, "dependencies").unwrap();
-    let mut plugins = members.iter().filter(|(folder, _)| folder.starts_with("plugins/"));
-    assert!(
-        plugins.all(|(_, plugin)| !built.contains_key(plugin["package"]["name"].as_str().unwrap())),
-        "host/policy may depend on plugins only in its tests"
-    );
+    // The host may use plugins as crates only in its tests, which compare them with their components and their docs.
+    for (folder, manifest) in members.iter().filter(|(folder, _)| folder.starts_with("host/")) {
+        for used in table(manifest, "dependencies").into_iter().flat_map(Table::keys) {
+            let path = workspace["workspace"]["dependencies"].get(used).and_then(|entry| entry.get("path")?.as_str());
+            assert!(!path.is_some_and(|path| path.starts_with("plugins/")), "{folder} may use {used} only in tests");
+        }
+    }
 }
 
 #[test]
