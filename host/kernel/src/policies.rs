@@ -22,11 +22,13 @@ pub mod approval;
 pub mod change;
 pub mod columns;
 pub mod decide;
+mod failure;
 mod memory;
 mod rollback;
 pub mod stage;
 mod switch;
 
+pub use failure::PolicyFailure;
 pub use memory::{Memory, encode_delta, inflate_delta};
 pub(crate) use memory::{deflate_delta, xor};
 pub use rollback::LastRollback;
@@ -149,6 +151,9 @@ pub struct SlotRow {
     /// level 5.
     #[n(16)]
     pub faults_in_a_row: Option<u32>,
+    /// See [`SlotRow::failures`]. `None` if there are none, and below feature level 7.
+    #[n(17)]
+    pub failures: Option<Vec<PolicyFailure>>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -421,6 +426,7 @@ impl State {
         }
         let policy = row.active;
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_failure(slot, Some(fault.kind), must_roll_back, fx);
         fx.events.push(ClusterEvent::Policy {
             slot,
             policy,

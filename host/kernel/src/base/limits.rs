@@ -199,6 +199,10 @@ pub const BLOCK_MEMBERS: u32 = 256;
 pub const MEMBERS: u64 = 1_000_000;
 /// A deterministic fault of a policy counts towards a rollback for this many rounds.
 pub const FAULT_WINDOW_ROUNDS: u64 = 10;
+/// A slot counts as failing for this long after a fault, but at least for [`FAULT_WINDOW_ROUNDS`].
+pub const FAILING_MS: u64 = 15 * 60_000;
+/// The same after an automatic rollback. An operator should still see it on the next morning.
+pub const FAILING_ROLLBACK_MS: u64 = 24 * 3_600_000;
 /// The cluster reacts when a policy exceeds its time limit this many times in a row (wall-clock faults). If that
 /// happened on two leaders, the previous policy returns. A single leader may be a slow machine, so it transfers
 /// leadership.

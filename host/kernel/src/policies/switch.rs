@@ -56,6 +56,9 @@ impl State {
         } else if from != scheduled.policy {
             state.row.previous = from;
         }
+        if !scheduled.is_rollback {
+            state.row.failures = None;
+        }
         state.row.active = scheduled.policy;
         state.row.scheduled = None;
         state.row.last_rollback = state.row.completed_rollback().cloned();

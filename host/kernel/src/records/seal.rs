@@ -9,9 +9,10 @@ use minicbor::{Decode, Encode};
 
 use super::certificate::{Attestation, Certificate, Verdict, leaves};
 use super::order::Batch;
-use super::review::{POLICY_FAULT_REASON, verdicts};
+use super::review::{POLICY_FAULT, POLICY_FAULT_REASON, verdicts};
 use super::sealed_batch::Proofs;
 use super::tree;
+use crate::policies::decide::Slot;
 use crate::{ClusterEvent, ClusterId, Digest, Effects, LogIndex, NodeId, Rejection, Reply, RowWrite, Signature, State};
 
 /// Seals a batch: [`Command::Seal`](crate::Command::Seal).
@@ -164,6 +165,9 @@ impl State {
         counters.signed += u64::from(batch.count).saturating_sub(refused);
         fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
         fx.writes.push(RowWrite::Contents(number, None));
+        if seal.codes.contains(&POLICY_FAULT) && self.slot(Slot::Signing).row.active == Some(batch.policy) {
+            self.note_failure(Slot::Signing, None, false, fx);
+        }
         fx.events.push(ClusterEvent::Sealed(batch));
         Ok(Reply::Done)
     }

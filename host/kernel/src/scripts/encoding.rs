@@ -77,6 +77,7 @@ fn the_encoding_of_rows_does_not_change() {
         limiting_setting: None,
         last_rollback: None,
         faults_in_a_row: None,
+        failures: None,
     };
     let moved = Move {
         index: LogIndex(1),

@@ -84,6 +84,13 @@ pub(crate) const LIMITS: [(FaultKind, &str); 10] = [
     (FaultKind::Delta, "policy_limits.delta_member_bytes"),
 ];
 
+impl FaultKind {
+    /// The settings that a policy with this fault has exceeded; none if the fault is an error in the policy.
+    pub fn limits(self) -> impl Iterator<Item = &'static str> {
+        LIMITS.into_iter().filter(move |(kind, _)| *kind == self).map(|(_, name)| name)
+    }
+}
+
 /// The highest value that each limit has had since a policy became active. Contains only limits that have been above
 /// their defaults; `None` if there are none. `before`: the values so far.
 pub(crate) fn raised_limits(before: Option<&[(String, u64)]>, settings: &Settings) -> Option<Vec<(String, u64)>> {

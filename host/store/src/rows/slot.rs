@@ -78,6 +78,7 @@ mod tests {
             limiting_setting: None,
             last_rollback: None,
             faults_in_a_row: None,
+            failures: None,
         }
     }
 

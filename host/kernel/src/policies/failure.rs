@@ -1,0 +1,140 @@
+//! Remembers the faults of a slot's policies until an operator activates or rolls back a policy, and decides when a
+//! slot counts as failing. Nothing is stored below feature level 7.
+//!
+//! A fault's message is only in the round's record. Releases word it differently, so it cannot be part of the state.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+
+use minicbor::{Decode, Encode};
+
+use super::SlotRow;
+use crate::base::limits::{FAILING_MS, FAILING_ROLLBACK_MS, FAULT_WINDOW_ROUNDS};
+use crate::policies::decide::{FaultKind, Slot};
+use crate::{Digest, Effects, FeatureLevel, RoundId, RowWrite, State};
+
+/// The latest fault of one kind that a policy has had.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PolicyFailure {
+    #[n(0)]
+    pub policy: Digest,
+    /// The policy's name, copied because a replaced policy is dropped later.
+    #[n(1)]
+    pub name: String,
+    /// `None` for a signing policy, because a seal does not contain the kind.
+    #[n(2)]
+    pub kind: Option<FaultKind>,
+    /// The round of the fault; for a signing policy, the last settled round at the seal.
+    #[n(3)]
+    pub round: RoundId,
+    /// The cluster's time at the settlement of that round.
+    #[n(4)]
+    pub time_ms: u64,
+    /// Whether a fault of this kind made the cluster replace the policy.
+    #[n(5)]
+    pub caused_rollback: bool,
+}
+
+impl SlotRow {
+    /// The failures since an operator last chose the slot's policy, oldest first.
+    pub fn failures(&self) -> &[PolicyFailure] {
+        self.failures.as_deref().unwrap_or_default()
+    }
+}
+
+impl State {
+    /// Stores a fault of the slot's active policy in the last settled round.
+    pub(crate) fn note_failure(&mut self, slot: Slot, kind: Option<FaultKind>, rolls_back: bool, fx: &mut Effects) {
+        if !self.has_level(FeatureLevel::SEVEN) {
+            return;
+        }
+        let Some((policy, active)) = self.active(slot) else { return };
+        let name = active.description.name.clone();
+        let (round, time_ms) = (self.meta.settled, self.meta.settled_ms);
+        let row = &mut self.slot_mut(slot).row;
+        let failures = row.failures.get_or_insert_default();
+        // The list stays short: without an operator, only the previous and the built-in policy can become active.
+        let earlier = failures.iter().position(|failure| failure.policy == policy && failure.kind == kind);
+        let earlier = earlier.map(|at| failures.remove(at));
+        let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
+        failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback });
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+    }
+
+    /// The latest recent failure of a slot. One that caused an automatic rollback has priority, and is recent for
+    /// longer.
+    pub fn recent_failure(&self, slot: Slot) -> Option<&PolicyFailure> {
+        let is_recent = |failure: &&PolicyFailure| {
+            let period_ms = if failure.caused_rollback { FAILING_ROLLBACK_MS } else { FAILING_MS };
+            self.meta.settled_ms.saturating_sub(failure.time_ms) < period_ms
+                || self.meta.settled.since(failure.round) < FAULT_WINDOW_ROUNDS
+        };
+        self.slot(slot).row.failures().iter().filter(is_recent).max_by_key(|failure| failure.caused_rollback)
+    }
+
+    /// Whether a policy of the slot has failed recently. Below feature level 7, only the last rounds are known.
+    pub fn is_failing(&self, slot: Slot) -> bool {
+        let row = &self.slot(slot).row;
+        self.recent_failure(slot).is_some() || row.faults_in_a_row.is_some() || !row.faults.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::{Operation, Settings};
+
+    fn world(interval_ms: u64, level: FeatureLevel) -> World {
+        let mut world = World::create(Settings { interval_ms, ..Settings::default() }, &["row:3,5"]);
+        world.raise_level(level);
+        world
+    }
+
+    fn settle(world: &mut World, rounds: usize, ban_fault: Option<FaultKind>) {
+        for _ in 0..rounds {
+            world.settle(&SimulatedRound { ban_fault, ..SimulatedRound::default() }).reply.unwrap();
+        }
+    }
+
+    #[test]
+    fn one_fault_is_recent_for_fifteen_minutes_and_at_least_ten_rounds() {
+        for (interval_ms, rounds) in [(60_000, 15), (3_600_000, 10)] {
+            let mut world = world(interval_ms, FeatureLevel::SEVEN);
+            settle(&mut world, 1, Some(FaultKind::Deadline));
+            settle(&mut world, rounds - 1, None);
+            assert!(world.state.is_failing(Slot::Ban) && !world.state.is_failing(Slot::Reward));
+            settle(&mut world, 1, None);
+            assert!(!world.state.is_failing(Slot::Ban));
+            assert_eq!(world.state.slot(Slot::Ban).row.failures().len(), 1, "the fault is still listed");
+        }
+    }
+
+    #[test]
+    fn an_automatic_rollback_is_recent_for_a_day_and_listed_until_an_activation() {
+        let mut world = world(3_600_000, FeatureLevel::SEVEN);
+        settle(&mut world, 4, Some(FaultKind::Trap));
+        settle(&mut world, 23, None);
+        assert_ne!(world.state.slot(Slot::Ban).row.active, Some(policy("row:3,5")));
+        let failure = world.state.recent_failure(Slot::Ban).unwrap();
+        assert_eq!((failure.policy, failure.round, failure.caused_rollback), (policy("row:3,5"), RoundId(4), true));
+        settle(&mut world, 1, None);
+        assert!(!world.state.is_failing(Slot::Ban));
+        assert_eq!(world.state.slot(Slot::Ban).row.failures().len(), 1);
+
+        world.stage("row:2,4", true);
+        let activate = Operation::Activate { slot: Slot::Ban, policy: policy("row:2,4"), round: None };
+        world.operate("corrected", activate).reply.unwrap();
+        settle(&mut world, 2, None);
+        assert_eq!(world.state.slot(Slot::Ban).row.failures, None);
+    }
+
+    #[test]
+    fn an_earlier_level_stores_no_failure_but_knows_the_last_rounds() {
+        let mut world = world(10_000, FeatureLevel::SIX);
+        settle(&mut world, 1, Some(FaultKind::Trap));
+        settle(&mut world, 1, None);
+        assert!(world.state.is_failing(Slot::Ban));
+        assert_eq!(world.state.slot(Slot::Ban).row.failures, None);
+    }
+}
