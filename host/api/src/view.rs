@@ -85,7 +85,9 @@ pub use payouts::{
     AddressChange, ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows,
     PayoutSum, PayoutTerms, PayoutView, PayoutWarning, Payouts, ReturnAnswer, ReturnPayoutBody,
 };
-pub use policies::{PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas};
+pub use policies::{
+    FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas,
+};
 pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{

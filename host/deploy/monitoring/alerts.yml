@@ -166,14 +166,13 @@ groups:
     rules:
       - alert: PingwardPolicyFaults
         expr: |-
-          # A super that catches up counts old faults, so only the leader's count is used.
-          max by (cluster, slot) (increase(pingward_policy_faults_total[15m]) and on (cluster, instance) pingward_leading == 1) > 0
+          max by (cluster, slot) ((pingward_policy_failing and on (cluster, instance) pingward_leading == 1)) == 1
         keep_firing_for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes, so a round used the neutral decision."
-          description: "`pingward policy list` shows the fault. `pingward policy rollback {{ $labels.slot }}` returns to the previous policy."
+          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds, or was replaced automatically in the last 24 hours."
+          description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
           min by (cluster, instance, slot) (pingward_policy_prepared{place!="shadow"}) == 0

@@ -34,6 +34,7 @@ mod pack;
 mod project;
 mod samples;
 
+pub use admit::trial::{TRIAL_TIME, Trial, TrialFault};
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, prepare};
 pub use build::{BuildError, BuildOptions, BuiltComponent, Language, TARGET, build};
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};

@@ -407,6 +407,12 @@ impl Health {
             held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
         }
         series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+        let failing = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL {
+            let is_failing = self.failing_policies.iter().any(|policy| policy.slot == slot);
+            failing.get_or_create(&[("slot", slot.name())]).set(is_failing.into());
+        }
+        series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
         let unapproved = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
             let is_waiting = self.waiting_policies.iter().any(|policy| policy.slot == slot);

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::PolicyRow;
-use kernel::policies::decide::Slot;
+use kernel::base::format::format_utc;
+use kernel::policies::decide::{Fault, FaultKind, Slot};
+use kernel::policies::{PolicyFailure, PolicyRow, SlotRow};
 use kernel::records::validators::Validator;
 use kernel::{Digest, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,9 @@ impl Slots {
 impl PoliciesView {
     /// The rounds that [`PoliciesView::of`] needs from history: those with faults.
     pub fn rounds(state: &State) -> Vec<RoundId> {
-        Slot::ALL.into_iter().flat_map(|slot| state.slot(slot).row.faults.clone()).collect()
+        let rows = Slot::ALL.into_iter().map(|slot| &state.slot(slot).row);
+        let failed = |row: &SlotRow| row.failures().iter().map(|failure| failure.round).collect::<Vec<_>>();
+        rows.flat_map(|row| row.faults.iter().copied().chain(failed(row))).collect()
     }
 
     /// Reads the policies from the state. `rounds`: the stored rounds with faults.
@@ -60,11 +63,14 @@ impl PoliciesView {
     }
 }
 
+fn stored_fault(slot: Slot, round: RoundId, rounds: &[RoundRecord]) -> Option<&Fault> {
+    let record = rounds.iter().find(|record| record.round == round)?;
+    record.slots.iter().find(|part| part.slot == slot)?.fault.as_ref()
+}
+
 impl SlotFault {
     fn of(slot: Slot, round: RoundId, rounds: &[RoundRecord]) -> Self {
-        let record = rounds.iter().find(|record| record.round == round);
-        let part = record.and_then(|record| record.slots.iter().find(|part| part.slot == slot));
-        let fault = part.and_then(|part| part.fault.as_ref());
+        let fault = stored_fault(slot, round, rounds);
         Self {
             round: round.0,
             kind: fault.map(|fault| fault.kind.name()).map(Into::into),
@@ -92,6 +98,10 @@ pub struct SlotView {
     /// Deterministic faults within the last ten rounds. After `policy_limits.return_faults` of them, the cluster
     /// reverts to the previous policy.
     pub faults: Vec<SlotFault>,
+    /// The latest fault of each policy and kind, oldest first. An operator's activation or rollback empties the list.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub failures: Vec<FailureView>,
     /// Number of all faults since the cluster was created.
     pub faults_total: u64,
     /// Whether moves are paused until an operator accepts them, because they exceed the limit over time.
@@ -212,6 +222,76 @@ pub struct SlotFault {
     pub message: Option<String>,
 }
 
+/// The latest fault of one kind that a policy has had.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FailureView {
+    /// Digest of the policy.
+    pub digest: String,
+    /// The policy's name, from its own description.
+    pub name: Option<String>,
+    /// The round in which it failed; for a signing policy, the last round that was settled before.
+    pub round: u64,
+    /// When that round was settled, ms since 1970.
+    pub time_ms: u64,
+    /// Kind of the fault, as in `GET /v1/rounds/{round}`; null for a signing policy.
+    pub kind: Option<Cow<'static, str>>,
+    /// Description of the fault; null if the round is no longer stored.
+    pub message: Option<String>,
+    /// Whether the cluster has replaced the policy automatically for such faults, or is about to.
+    pub replaced: bool,
+}
+
+impl FailureView {
+    /// Describes a failure. The message comes from `rounds`.
+    pub fn of(slot: Slot, failure: &PolicyFailure, rounds: &[RoundRecord]) -> Self {
+        let message = if slot == Slot::Signing {
+            Some("a record was refused with `policy_fault`; the validators' logs have the fault".into())
+        } else {
+            stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
+        };
+        Self {
+            digest: failure.policy.to_string(),
+            name: non_empty(&failure.name),
+            round: failure.round.0,
+            time_ms: failure.time_ms,
+            kind: failure.kind.map(|kind| kind.name().into()),
+            message,
+            replaced: failure.caused_rollback,
+        }
+    }
+
+    /// Whether the policy will fail again with the same inputs. Other faults may come from a busy machine.
+    pub fn is_deterministic(&self) -> bool {
+        self.kind.as_deref().and_then(FaultKind::parse).is_none_or(FaultKind::is_deterministic)
+    }
+
+    /// Which policy failed, when and why, in one line for messages.
+    pub fn summary(&self, slot: Slot) -> String {
+        let digits: String = self.digest.trim_start_matches("sha256:").chars().take(8).collect();
+        let name = self.name.as_deref().unwrap_or("without a name");
+        let (round, time) = (self.round, format_utc(self.time_ms));
+        let replaced = if self.replaced { " and was replaced automatically" } else { "" };
+        let cause: String =
+            [self.kind.as_deref(), self.message.as_deref()].iter().flatten().map(|text| format!(": {text}")).collect();
+        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{cause}")
+    }
+
+    /// What an operator can do about it.
+    pub fn hint(&self, slot: Slot) -> String {
+        let limits = self.kind.as_deref().and_then(FaultKind::parse).into_iter().flat_map(FaultKind::limits);
+        let raise: String = limits.map(|limit| format!("raise {limit}, ")).collect();
+        let last = if self.replaced {
+            "keep the active one".to_owned()
+        } else {
+            format!("run `pingward policy rollback {slot}`")
+        };
+        format!(
+            "`pingward policy list` shows the fault; {raise}correct the policy, or {last}. Any activation clears this \
+             report, also that of the active policy"
+        )
+    }
+}
+
 /// A scheduled change of a slot's active policy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduledView {
@@ -257,6 +337,7 @@ impl SlotView {
                 emergency: scheduled.emergency,
             }),
             faults: row.faults.iter().map(|round| SlotFault::of(slot, *round, rounds)).collect(),
+            failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, rounds)).collect(),
             faults_total: row.faults_total,
             held: row.has_held_moves,
         }

@@ -46,6 +46,10 @@ pub struct StagedView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
+    /// Faults that the policy had in a trial under the cluster's settings, each with its cure. It is staged anyway.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warnings: Vec<String>,
 }
 
 /// A candidate that was replaced by a newer one.

@@ -236,9 +236,8 @@ impl Demo {
         match step {
             ScriptStep::StopAnswering => {
                 self.cluster.set_offline(name, true);
-                self.screen.print_event(&format!(
-                    "script      {name} stops answering: expect a warning, a suspension, then a ban"
-                ))
+                self.screen
+                    .print_event(&format!("script      {name} stops answering: watch how the ban policy judges it"))
             }
             ScriptStep::Return { banned } => {
                 self.cluster.set_offline(name, false);

@@ -1,16 +1,13 @@
-//! Alerts about rounds that are settled without a decision: long series of suspect rounds, and policies that cannot run.
+//! Alerts about rounds that are settled without a decision: long series of suspect rounds, and policies that fail.
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, FailureView};
 use kernel::policies::decide::Slot;
 use kernel::{Digest, NodeId, State};
 
 use super::Health;
 use crate::checks::health::SUSPECT_HINT;
-
-/// Faults in a row from which a policy counts as failing. Fewer are often caused by a busy machine.
-const FAILING_CALLS: u32 = 3;
 
 /// The report of a super or validator that it cannot run a policy.
 #[derive(Clone, Debug)]
@@ -24,10 +21,12 @@ pub struct UnreadyPolicy {
     pub reason: String,
 }
 
-/// An active policy whose latest calls all failed.
+/// A slot in which a policy has failed recently.
 #[derive(Clone, Debug)]
 pub struct FailingPolicy {
-    slot: Slot,
+    pub slot: Slot,
+    /// `None` if the fault happened below feature level 7.
+    failure: Option<FailureView>,
     /// The setting whose lowered value makes it fail.
     limit: Option<String>,
 }
@@ -63,11 +62,30 @@ pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<Unready
 }
 
 pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
-    let failing = |slot| {
-        let row = &state.slot(slot).row;
-        (row.faults_in_a_row? >= FAILING_CALLS).then(|| FailingPolicy { slot, limit: row.limiting_setting.clone() })
+    let failing = |slot| FailingPolicy {
+        slot,
+        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, &[])),
+        limit: state.slot(slot).row.limiting_setting.clone(),
     };
-    Slot::ALL.into_iter().filter_map(failing).collect()
+    Slot::ALL.into_iter().filter(|slot| state.is_failing(*slot)).map(failing).collect()
+}
+
+impl FailingPolicy {
+    fn alert(&self) -> Alert {
+        let slot = self.slot;
+        let summary = match &self.failure {
+            Some(failure) => failure.summary(slot),
+            None => format!("the {slot} policy failed in one of the last rounds"),
+        };
+        let hint = match (&self.limit, &self.failure) {
+            (Some(limit), _) => format!("{limit} was lowered; raise it with `pingward cluster set`"),
+            (None, Some(failure)) => failure.hint(slot),
+            (None, None) => {
+                format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy")
+            }
+        };
+        AlertCode::PolicyFailing.alert(summary, hint).about(slot)
+    }
 }
 
 impl Health {
@@ -86,22 +104,17 @@ impl Health {
             let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
             AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"))
         });
-        let failing = self.failing_policies.iter().map(|FailingPolicy { slot, limit }| {
-            let hint = match limit {
-                Some(limit) => format!("{limit} was lowered; raise it with `pingward cluster set`"),
-                None => format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy"),
-            };
-            let summary = format!("the {slot} policy fails in every round, so it decides nothing");
-            AlertCode::PolicyFailing.alert(summary, hint).about(slot)
-        });
+        let failing = self.failing_policies.iter().map(FailingPolicy::alert);
         suspect.into_iter().chain(unready).chain(failing).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kernel::policies::PolicyFailure;
+    use kernel::policies::decide::FaultKind;
     use kernel::testing::{self, PolicyUpload};
-    use kernel::{Command, LogIndex, Seat, Settings, Unready};
+    use kernel::{Command, LogIndex, RoundId, Seat, Settings, Unready};
 
     use super::*;
 
@@ -127,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_in_use_that_cannot_run_or_always_fails_is_an_alert() {
+    fn a_policy_in_use_that_cannot_run_or_has_failed_is_an_alert() {
         let (mut state, upload) = (State::default(), PolicyUpload::native("flat"));
         let policy = upload.digest();
         let mut commands = vec![testing::create(testing::creation(SUPER, Settings::default(), 0))];
@@ -139,8 +152,25 @@ mod tests {
         assert_eq!(alerts(&state), [], "the policy is only a candidate");
         state.slots[0].row.active = Some(policy);
         assert!(alerts(&state)[0].summary.ends_with("cannot run on super-1: no memory"));
-        state.slots[0].row.faults_in_a_row = Some(FAILING_CALLS);
+        state.slots[0].row.faults_in_a_row = Some(1);
         let codes: Vec<_> = alerts(&state).into_iter().map(|alert| alert.code).collect();
         assert_eq!(codes, ["policy_cannot_run", "policy_failing"]);
+    }
+
+    #[test]
+    fn the_alert_names_a_policy_that_was_replaced_and_its_limit() {
+        let mut state = State::default();
+        state.slots[0].row.failures = Some(vec![PolicyFailure {
+            policy: Digest([0xab; 32]),
+            name: "daily".into(),
+            kind: Some(FaultKind::Points),
+            round: RoundId(7),
+            time_ms: 0,
+            caused_rollback: true,
+        }]);
+        let [alert] = &alerts(&state)[..] else { panic!("expected one alert") };
+        assert!(alert.summary.starts_with("the reward policy daily (abababab) failed in round 7 (1970-01-01"));
+        assert!(alert.summary.ends_with("was replaced automatically: points"), "{alert:?}");
+        assert!(alert.hint.contains("raise guardrails.points_member"), "{alert:?}");
     }
 }

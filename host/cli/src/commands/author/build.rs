@@ -41,6 +41,7 @@ impl Build {
             .map_err(|error| Failure::plain(error.to_string()))?;
         let (file, digest) = (built.path.display().to_string(), built.digest.to_string());
         let answer = serde_json::json!({ "file": file, "component": digest, "bytes": built.size });
-        self.output.print(&answer, |_| pairs(&[("wrote", file), ("digest", digest), ("bytes", built.size.to_string())]))
+        self.output
+            .print(&answer, |_| pairs(&[("wrote", file), ("component", digest), ("bytes", built.size.to_string())]))
     }
 }

@@ -6,11 +6,11 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
-use commands::text::pairs;
+use commands::text::{pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
-use policy::FailedCall;
+use policy::{FailedCall, TRIAL_TIME, Trial};
 
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
@@ -55,6 +55,9 @@ impl Check {
         match policy::admit(&engine, slot, &bytes, &config, &limits) {
             Ok(admitted) => {
                 let description = &admitted.description;
+                let trial =
+                    Trial { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
+                let warnings: Vec<String> = trial.run(TRIAL_TIME).iter().map(ToString::to_string).collect();
                 let mut answer = description_json(description);
                 if let Some(fields) = answer.as_object_mut() {
                     fields.extend([
@@ -63,6 +66,7 @@ impl Check {
                         ("component".into(), admitted.component.to_string().into()),
                         ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
                         ("config_digest".into(), admitted.config_digest.to_string().into()),
+                        ("warnings".into(), warnings.clone().into()),
                     ]);
                 }
                 let mut rows = vec![
@@ -82,7 +86,7 @@ impl Check {
                     rows.extend(description.transport.map(|transport| ("transport", transport.name().into())));
                     rows.push(("reasons", reasons_text(description)));
                 }
-                self.output.print(&answer, |_| format!("ok\n{}", pairs(&rows)))
+                self.output.print(&answer, |_| format!("ok\n{}{}", pairs(&rows), warnings_text(&warnings)))
             }
             Err(findings) => {
                 let call = (slot, config.as_str(), &settings);
@@ -91,6 +95,11 @@ impl Check {
             }
         }
     }
+}
+
+/// The warnings of a policy's trial, one per line.
+pub fn warnings_text(warnings: &[String]) -> String {
+    warnings.iter().map(|warning| sentences(&format!("warning: {warning}"))).collect()
 }
 
 /// If a component failed the self-test, shows which members cause the fault.

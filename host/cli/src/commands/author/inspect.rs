@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected};
 
-/// Show a component's digest, size, imports, exports and description
+/// Show a component's SHA-256, size, imports, exports and description
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy inspect my-ban.wasm")]

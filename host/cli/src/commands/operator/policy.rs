@@ -106,7 +106,11 @@ fn list_text(answer: &PoliciesView) -> String {
         let row = answer.slots.get(slot);
         let single = [("active", &row.active), ("previous", &row.previous), ("shadow", &row.shadow)];
         let single = single.into_iter().filter_map(|(place, policy)| Some((place, policy.as_ref()?)));
-        for (place, policy) in single.chain(row.staged.iter().map(|policy| ("staged", policy))) {
+        let staged = row.staged.iter().map(|policy| {
+            let has_failed = row.failures.iter().any(|failure| failure.replaced && failure.digest == policy.digest);
+            (if has_failed { "failed" } else { "staged" }, policy)
+        });
+        for (place, policy) in single.chain(staged) {
             let cells =
                 [slot.name().into(), place.into(), field(&policy.name), field(&policy.version), field(&policy.digest)];
             let count = approvals.map(|_| count_text(policy.approvals.as_ref()));
@@ -127,13 +131,7 @@ fn list_text(answer: &PoliciesView) -> String {
             let faults = pluralize(&row.faults_total, "fault", "faults");
             remarks.push_str(&format!("{slot}: {faults} since the cluster was created\n"));
         }
-        for fault in &row.faults {
-            let (round, kind, message) = (fault.round, field(&fault.kind), field(&fault.message));
-            remarks.push_str(&format!("{slot}: fault in round {round}, {kind}: {message}\n"));
-            if slot != Slot::Check {
-                remarks.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
-            }
-        }
+        remarks.push_str(&faults_remark(slot, row));
         if row.held {
             remarks.push_str(&format!(
                 "{slot}: decisions are paused; `pingward policy accept {slot}` applies them, `pingward policy rollback \
@@ -142,6 +140,23 @@ fn list_text(answer: &PoliciesView) -> String {
         }
     }
     format!("{}{remarks}", columns.text("no slot has a policy: nobody is paid or banned, and nothing is signed"))
+}
+
+/// The faults of the last rounds, then each policy's latest fault of each kind. No round is listed twice.
+fn faults_remark(slot: Slot, row: &SlotView) -> String {
+    let faults = row.faults.iter().filter(|fault| row.failures.iter().all(|failure| failure.round != fault.round));
+    let faults = faults.map(|fault| {
+        (fault.round, format!("fault in round {}, {}: {}", fault.round, field(&fault.kind), field(&fault.message)))
+    });
+    let failures = row.failures.iter().map(|failure| (failure.round, field(&failure.summary(slot))));
+    let mut remark = String::new();
+    for (round, line) in faults.chain(failures) {
+        remark.push_str(&format!("{slot}: {line}\n"));
+        if Slot::OF_ROUNDS.contains(&slot) {
+            remark.push_str(&format!("  {}\n", capture_hint(slot, RoundId(round))));
+        }
+    }
+    remark
 }
 
 /// Who has approved a policy, and how to add approvals; empty if policies need none.
@@ -234,9 +249,8 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             format!("an automatic rollback is scheduled: {} decides from round {round} on", name(next.policy.as_ref()))
         }
         _ if has_target => {
-            let empty = answer.memory_empty;
-            let members = pluralize(&empty, "member", "members");
-            let memory = if empty == 0 { String::new() } else { format!("; its memory starts empty for {members}") };
+            let is_reset = answer.memory_empty > 0 || answer.strikes_reset > 0;
+            let memory = if is_reset { format!("; {}", reset_text(answer)) } else { String::new() };
             let changes = before.previous.as_ref().map(|policy| diff_lines(&policy.diff)).unwrap_or_default();
             let signers = signers_line(before.previous.as_ref().and_then(|policy| policy.approvals.as_ref()));
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
@@ -249,9 +263,25 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
     }
 }
 
+/// What members lose in a rollback. A policy that returns gets the memory and strikes that it had saved.
+fn reset_text(answer: &EffectiveFrom) -> String {
+    let members = |count: u64| pluralize(&count, "member", "members");
+    let mut parts = Vec::new();
+    if answer.memory_empty > 0 {
+        parts.push(format!("its memory starts empty for {}", members(answer.memory_empty)));
+    }
+    if answer.strikes_reset > 0 {
+        parts.push(format!(
+            "strikes of {} restart at 0 or at this policy's saved values, so their standing may improve",
+            members(answer.strikes_reset)
+        ));
+    }
+    parts.join("; ")
+}
+
 #[cfg(test)]
 mod tests {
-    use api::view::{ScheduledView, SlotFault};
+    use api::view::{FailureView, ScheduledView, SlotFault};
     use serde_json::json;
 
     use super::*;
@@ -294,8 +324,29 @@ ban: staged policy cc: approved by alice, bob
             rollback_text(Slot::Ban, &first, &answer),
             "the previous ban policy decides from round 9 on: old (d)"
         );
+        let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer });
+        assert!(restarted.contains("old (d); strikes of 2 members restart at 0"), "{restarted}");
         let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
         assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
+    }
+
+    #[test]
+    fn the_list_says_why_a_policy_was_replaced() {
+        let mut answer = PoliciesView::default();
+        answer.slots.ban.staged = vec![PolicyView { digest: "sha256:bb".into(), ..PolicyView::default() }];
+        answer.slots.ban.failures = vec![FailureView {
+            digest: "sha256:bb".into(),
+            name: Some("loop".into()),
+            round: 8,
+            time_ms: 0,
+            kind: Some("fuel".into()),
+            message: Some("it never ends".into()),
+            replaced: true,
+        }];
+        let text = list_text(&answer);
+        assert!(text.contains("\nban   failed  "), "{text}");
+        assert!(text.contains("the ban policy loop (bb) failed in round 8 (1970-01-01"), "{text}");
+        assert!(text.contains("was replaced automatically: fuel: it never ends\n"), "{text}");
     }
 
     #[test]

@@ -27,6 +27,7 @@ use super::change::diff_lines;
 use super::shadow::shadow_text;
 use super::units::{rounds_for, settled_round};
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
+use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{read_component, take_policy_config};
 
 /// Interval between two checks of the supers' progress.
@@ -177,9 +178,10 @@ fn staged_text(answer: &StagedView, options: &str) -> String {
     };
     let (removed, approve) = (removed.unwrap_or_default(), approve.unwrap_or_default());
     format!(
-        "{}{}{removed}{approve}{shadow}next: pingward policy activate {digits}{options}\n",
+        "{}{}{}{removed}{approve}{shadow}next: pingward policy activate {digits}{options}\n",
         pairs(&rows),
-        changes_text(&answer.diff)
+        changes_text(&answer.diff),
+        warnings_text(&answer.warnings)
     )
 }
 
@@ -288,10 +290,10 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
             && matches!(PolicyState::parse(&policy.state), Some(PolicyState::Staged | PolicyState::Shadow))
     };
     let find_all = |fits: &dyn Fn(&PolicyView) -> bool| {
-        let mut matches: Vec<(Slot, String)> = Vec::new();
+        let mut matches: Vec<(Slot, String, String)> = Vec::new();
         for slot in Slot::ALL {
             for policy in policies_of_slot(answer, slot).into_iter().filter(|policy| fits(policy)) {
-                let matching = (slot, field(&policy.digest));
+                let matching = (slot, field(&policy.digest), field(&policy.config));
                 if !matches.contains(&matching) {
                     matches.push(matching);
                 }
@@ -304,7 +306,7 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
         matches = find_all(&by_name);
     }
     match matches.as_slice() {
-        [policy] => Ok(policy.clone()),
+        [(slot, digest, _)] => Ok((*slot, digest.clone())),
         [] => Err(Failure::new(
             format!("no policy has the digest `{text}`, and no staged policy has this name"),
             format!(
@@ -313,7 +315,8 @@ fn single_match(answer: &PoliciesView, text: &str) -> Result<(Slot, String), Fai
             ),
         )),
         several => {
-            let all: Vec<String> = several.iter().map(|(slot, digest)| format!("\n  {slot}  {digest}")).collect();
+            let all: Vec<String> =
+                several.iter().map(|(slot, digest, config)| format!("\n  {slot}  {digest}  {config}")).collect();
             Err(Failure::new(
                 format!("`{text}` matches several policies:{}", all.concat()),
                 "use the digest, or more digits of it",

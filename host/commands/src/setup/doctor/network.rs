@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use api::directory::Directory;
 use api::problem::Code;
-use api::view::{HistoryReach, OwnStatus, ServiceView, Status};
+use api::view::{Alert, HistoryReach, OwnStatus, PoliciesView, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
+use kernel::policies::decide::Slot;
 use kernel::{NodeId, ProtocolVersion, Standing};
 use net::connect::LocalEndpoint;
 use net::connect::resolve;
@@ -120,6 +121,11 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
+    if let Some(group) = &status.group
+        && let Ok(policies) = api.read("/v1/policies").await
+    {
+        findings.extend(earlier_failures(&policies, &group.alerts));
+    }
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     let alerts = alerts.filter(|alert| alert.code != HistoryReach::ALERT_CODE);
     findings.extend(alerts.map(|alert| Finding::warning("node", alert.summary, alert.hint)));
@@ -129,6 +135,22 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("version", detail, "restart the node to complete its upgrade"));
     }
     Some(findings)
+}
+
+/// Reports faults whose alert has ended. A policy that fails once per pay day has no alert for most of the time.
+fn earlier_failures(policies: &PoliciesView, alerts: &[Alert]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for slot in Slot::ALL {
+        let failures = policies.slots.get(slot).failures.iter();
+        for failure in failures.filter(|failure| failure.replaced || failure.is_deterministic()) {
+            // An alert has the same summary, without the fault's message.
+            let summary = failure.summary(slot);
+            if !alerts.iter().any(|alert| summary.starts_with(&alert.summary)) {
+                findings.push(Finding::warning("policy", summary, failure.hint(slot)));
+            }
+        }
+    }
+    findings
 }
 
 /// Reports why a running follower earns nothing, or what threatens its pay.
@@ -329,9 +351,21 @@ fn judge_clock((ahead_ms, suspected_ms): (i64, Option<i64>)) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use api::view::FailureView;
     use kernel::ClusterId;
 
     use super::*;
+
+    #[test]
+    fn a_fault_that_will_repeat_is_reported_after_its_alert_has_ended() {
+        let failure = |kind: &'static str| FailureView { kind: Some(kind.into()), ..FailureView::default() };
+        let mut policies = PoliciesView::default();
+        policies.slots.reward.failures =
+            vec![failure("deadline"), FailureView { message: Some("too many".into()), ..failure("points") }];
+        assert_eq!(earlier_failures(&policies, &[]).len(), 1, "a timeout may come from a busy machine");
+        let alert = Alert::new("policy_failing", failure("points").summary(Slot::Reward), "");
+        assert!(earlier_failures(&policies, &[alert]).is_empty());
+    }
 
     fn description() -> Description {
         Description {

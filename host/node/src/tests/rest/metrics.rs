@@ -85,6 +85,7 @@ const SUPER: [&str; 59] = [
     "pingward_open",
     "pingward_pings_total",
     "pingward_policy_calls_total",
+    "pingward_policy_failing",
     "pingward_policy_faults_total",
     "pingward_policy_fuel_total",
     "pingward_policy_prepared",

@@ -24,6 +24,7 @@ const EMPTY_SLOT = {
   scheduled: null,
   staged: [],
   faults: [],
+  failures: [],
   faults_total: 0,
 };
 
@@ -133,8 +134,9 @@ export const stage = (slot, active) => ({
           isApproved(staged) &&
           staged.diff.length > 0 &&
           html`<p>It decides nothing yet. ${actionButton(activate(slot, staged))}</p>`;
+        const warnings = staged.warnings.map((warning) => ` Warning: ${warning}.`).join("");
         return confirmChanges(
-          `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}`,
+          `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}${warnings}`,
           staged.diff,
           next,
         );

@@ -1,7 +1,7 @@
 // The policies of one slot: what decides, what comes next, and what it costs.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, compact, count, nodeName, policyName, short } from "../lib/format.js";
+import { capitalize, compact, count, nodeName, policyName, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { approvalFacts, isApproved } from "../parts/approvals.js";
 import { heldNotice } from "../parts/attention.js";
@@ -28,6 +28,12 @@ const UNAPPROVED = {
   previous: "The cluster cannot return to it yet.",
 };
 const FAULT_COLUMNS = { Round: (fault) => fault.round, Kind: (fault) => fault.kind, Message: (fault) => fault.message };
+const FAILURE_COLUMNS = {
+  Policy: (failure) => html`${failure.name} ${code(short(failure.digest))}`,
+  When: (failure) => `${time(failure.time_ms)}, round ${failure.round}`,
+  Why: (failure) => [failure.kind, failure.message].filter(Boolean).join(": "),
+  Result: (failure) => (failure.replaced ? "replaced automatically" : "not replaced"),
+};
 
 const readiness = (replicas) =>
   replicas.length > 0 &&
@@ -83,9 +89,9 @@ function Slot({ slot, view, status }) {
   const previousAction =
     previous && (view.rolled_back ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
-  const candidate = (
-    policy,
-  ) => html`<${Policy} key=${policy.digest} slot=${slot} policy=${policy} state=${policy.builtin ? "built in" : "staged"}
+  const isReplaced = ({ digest }) => view.failures.some((failure) => failure.replaced && failure.digest === digest);
+  const stateOf = (policy) => (isReplaced(policy) ? "failed" : policy.builtin ? "built in" : "staged");
+  const candidate = (policy) => html`<${Policy} key=${policy.digest} slot=${slot} policy=${policy} state=${stateOf(policy)}
     note=${policy.builtin && `The cluster returns to this policy as a last resort${isApproved(policy) ? "" : ", if it is approved"}.`}
     actions=${[decidesRounds(slot) && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
   const faults = html`<${Card} title="Faults">
@@ -94,6 +100,13 @@ function Slot({ slot, view, status }) {
   <//>`;
   return html`
     ${view.held && heldNotice(slot)}
+    ${
+      view.failures.length > 0 &&
+      html`<${Card} title="Policies that failed">
+      <${Table} rows=${view.failures} columns=${FAILURE_COLUMNS} />
+      <p class="muted">This is the latest fault of each kind. An activation or a rollback empties the list.</p>
+    <//>`
+    }
     ${slot === "check" && html`<${CheckSteps} view=${view} status=${status} />`}
     ${(active || slot !== "check") && html`<${Policy} slot=${slot} policy=${active} state="active" />`}
     ${
@@ -118,7 +131,7 @@ function Slot({ slot, view, status }) {
 function SlotLink({ slot, view, isCurrent }) {
   const states = {
     waiting: view.held,
-    failed: view.faults.length,
+    failed: view.faults.length + view.failures.length,
     scheduled: view.scheduled,
     shadow: view.shadow,
     staged: view.staged.some((policy) => !policy.builtin),

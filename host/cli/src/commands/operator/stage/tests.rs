@@ -48,9 +48,10 @@ fn a_policy_is_found_by_eight_digits_or_by_the_name_of_a_staged_one() {
             "{nothing}"
         );
     }
-    policies.slots.ban.staged.push(policy("sha256:cccccccc33", "staged"));
+    let config = serde_json::json!({ "ban": 9 });
+    policies.slots.ban.staged.push(PolicyView { config, ..policy("sha256:cccccccc33", "staged") });
     let two = single_match(&policies, "strict").unwrap_err();
-    assert!(two.message.contains("bbbbbbbb22") && two.message.contains("cccccccc33"), "{two}");
+    assert!(two.message.contains("bbbbbbbb22") && two.message.contains(r#"cccccccc33  {"ban":9}"#), "{two}");
 }
 
 #[test]
@@ -87,6 +88,12 @@ fn staging_shows_which_candidate_was_removed() {
     answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
     let text = staged_text(&answer, "");
     assert!(text.contains("removed: mild (sha256:bbbbbbbb22), the oldest candidate; a slot has at most 4\n"), "{text}");
+}
+
+#[test]
+fn staging_shows_the_warnings_of_the_trial() {
+    let answer = StagedView { slot: "ban".into(), warnings: vec!["it fails".into()], ..StagedView::default() };
+    assert!(staged_text(&answer, "").contains("\nwarning: it fails\n"));
 }
 
 #[test]
