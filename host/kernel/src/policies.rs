@@ -293,12 +293,8 @@ impl State {
         Ok(self.meta.settled.plus(notice.max(NOTICE_ROUNDS)))
     }
 
-    pub(crate) fn activate(
-        &mut self,
-        Activation { slot, policy, round, emergency }: Activation,
-        by: AuthMethod,
-        fx: &mut Effects,
-    ) -> Result<Reply, Rejection> {
+    /// Checks that a policy is staged and approved, and that enough supers and validators have compiled it.
+    pub fn check_ready(&self, slot: Slot, policy: Digest) -> Result<(), Rejection> {
         let row = self.policies.get(&policy).filter(|row| row.slot == slot).ok_or(Rejection::UnknownPolicy)?;
         self.check_approved(&policy)?;
         let seats = &self.meta.seats;
@@ -310,6 +306,16 @@ impl State {
         if slot == Slot::Signing && ready_validators < self.quorum() {
             return Err(Rejection::ValidatorsNotReady { ready: ready_validators as u32, needed: self.quorum() as u32 });
         }
+        Ok(())
+    }
+
+    pub(crate) fn activate(
+        &mut self,
+        Activation { slot, policy, round, emergency }: Activation,
+        by: AuthMethod,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        self.check_ready(slot, policy)?;
         // The founder's policies must decide the first round. They need no notice, because no settlement with another
         // policy can be in flight before the first round is settled.
         let next = self.meta.settled.next();

@@ -19,9 +19,9 @@ pub enum Obstacle {
     /// Too few approvers have signed. `missing` has the names of the others.
     Approvers { signed: u32, needed: u32, missing: Vec<String> },
     /// Too few supers have compiled the policy.
-    Supers { ready: usize, needed: usize },
+    Supers { ready: usize, all: usize },
     /// Too few validators have compiled the signing policy.
-    Validators { ready: usize, needed: usize },
+    Validators { ready: u32, needed: u32 },
     /// The return from a failed policy takes effect first.
     AutomaticReturn,
     /// The cluster rejected or did not answer a step, with this message.
@@ -32,23 +32,18 @@ impl Obstacle {
     /// Predicts why the cluster would reject the activation, which keeps futile attempts out of the log. `None` if it
     /// would accept it, or if the policy is not staged.
     pub(super) fn of(state: &State, slot: Slot, policy: Digest) -> Option<Self> {
-        let row = state.policies.get(&policy).filter(|row| row.slot == slot)?;
-        if let Err(Rejection::Approval(ApprovalError::TooFew { signed, needed, missing })) =
-            state.check_approved(&policy)
-        {
-            return Some(Self::Approvers { signed, needed, missing });
+        match state.check_ready(slot, policy) {
+            Ok(()) => state.slot(slot).row.scheduled.filter(|next| next.is_rollback).map(|_| Self::AutomaticReturn),
+            Err(Rejection::Approval(ApprovalError::TooFew { signed, needed, missing })) => {
+                Some(Self::Approvers { signed, needed, missing })
+            }
+            Err(Rejection::NotReady { missing }) => {
+                let all = state.meta.seats.len();
+                Some(Self::Supers { ready: all - missing.len(), all })
+            }
+            Err(Rejection::ValidatorsNotReady { ready, needed }) => Some(Self::Validators { ready, needed }),
+            Err(_) => None,
         }
-        let seats = &state.meta.seats;
-        let ready = seats.iter().filter(|holder| row.ready_seats.contains(&holder.seat)).count();
-        let needed = seats.len() / 2 + 1;
-        if ready < needed {
-            return Some(Self::Supers { ready, needed });
-        }
-        let ready = row.ready_validators.iter().filter(|node| state.validators.get(node).is_some()).count();
-        if slot == Slot::Signing && ready < state.quorum() {
-            return Some(Self::Validators { ready, needed: state.quorum() });
-        }
-        state.slot(slot).row.scheduled.filter(|scheduled| scheduled.is_rollback).map(|_| Self::AutomaticReturn)
     }
 }
 
@@ -61,8 +56,8 @@ impl Waiting {
                 format!("has {signed} of {needed} approvals, so it is only staged"),
                 format!("approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`", missing.join(", ")),
             ),
-            Obstacle::Supers { ready, needed } => (
-                format!("waits for supers: {ready} of the required {needed} have compiled it"),
+            Obstacle::Supers { ready, all } => (
+                format!("waits for a majority of the supers: {ready} of {all} have compiled it"),
                 "start the supers that are down, and see `pingward policy list` for those that cannot run it".into(),
             ),
             Obstacle::Validators { ready, needed } => (
