@@ -192,7 +192,7 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
     assert!(!others.is_empty() && others.iter().all(|record| record.policy == Some(before) && record.fault.is_none()));
     // The super that was restarted knows of the rollback too.
     for supernode in &cluster.supers {
-        let failure = supernode.node().read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
+        let failure = group(supernode.node()).read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
         assert_eq!((failure.policy, failure.kind, failure.caused_rollback), (bad, Some(FaultKind::Trap), true));
     }
     assert_all_good(&leader);
