@@ -4,7 +4,7 @@
 //! Invariant: for any received bytes, a conversion returns a value within the limits of [`wire::raft`], or an error.
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use store::{LogPosition, Progress, Vote};
@@ -88,28 +88,34 @@ pub(crate) fn write_append(route: Route, from: &AppendEntriesRequest<Types>) -> 
     })
 }
 
-pub(crate) fn read_append_answer(from: pb::Appended) -> Result<StreamAppendResult<Types>, Malformed> {
+pub(crate) fn read_append_answer(from: pb::Appended) -> Result<AppendResult<Types>, Malformed> {
     use pb::appended::What;
     Ok(match from.what.ok_or(EMPTY_ANSWER)? {
         What::Matching(matching) => Ok(matching.place.map(read_place)),
-        What::Conflict(at) => Err(StreamAppendError::Conflict(read_place(at))),
-        What::Higher(vote) => Err(StreamAppendError::HigherVote(read_vote(Some(vote))?)),
+        What::Conflict(at) => Err(AppendError::Conflict { log_id: read_place(at), hint: None }),
+        What::Higher(vote) => Err(AppendError::HigherVote(read_vote(Some(vote))?)),
     })
 }
 
-pub(crate) fn write_append_answer(from: StreamAppendResult<Types>) -> pb::Appended {
+pub(crate) fn write_append_answer(from: AppendResult<Types>) -> pb::Appended {
     use pb::appended::{Matching, What};
     let what = match from {
         Ok(at) => What::Matching(Matching { place: at.map(write_place) }),
-        Err(StreamAppendError::Conflict(at)) => What::Conflict(write_place(at)),
-        Err(StreamAppendError::HigherVote(vote)) => What::Higher(write_vote(vote)),
+        Err(AppendError::Conflict { log_id, .. }) => What::Conflict(write_place(log_id)),
+        Err(AppendError::HigherVote(vote)) => What::Higher(write_vote(vote)),
     };
     pb::Appended { what: Some(what), introduction: None }
 }
 
 pub(crate) fn read_vote_request(from: &pb::VoteRequest) -> Result<(Route, VoteRequest<Types>), Malformed> {
     let (vote, last_log_id) = (read_vote(from.vote)?, from.last.map(read_place));
-    Ok((read_route(from.route)?, VoteRequest { vote, last_log_id, leadership_transfer: from.hand_over }))
+    Ok((read_route(from.route)?, VoteRequest::new(vote, last_log_id)))
+}
+
+/// The vote of the leader that has transferred its leadership to a candidate; `None` unless the voter follows that
+/// leader. A request says only that there was a transfer, but a term has one leader, and the candidate begins the next.
+pub(crate) fn transferring_leader(candidate: RaftVote, voter: RaftVote) -> Option<RaftVote> {
+    (voter.leader_id.term.checked_add(1) == Some(candidate.leader_id.term)).then_some(voter)
 }
 
 pub(crate) fn write_vote_request(route: Route, from: &VoteRequest<Types>) -> pb::VoteRequest {
@@ -117,7 +123,7 @@ pub(crate) fn write_vote_request(route: Route, from: &VoteRequest<Types>) -> pb:
         route: Some(route),
         vote: Some(write_vote(from.vote)),
         last: from.last_log_id.map(write_place),
-        hand_over: from.leadership_transfer,
+        hand_over: from.leadership_transfer_from.is_some(),
         introduction: None,
     }
 }

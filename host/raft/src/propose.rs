@@ -17,6 +17,7 @@ use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::raft::WriteOption;
 use parking_lot::Mutex;
 use store::Exclusion;
 use tokio::sync::oneshot;
@@ -407,7 +408,7 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
 /// Appends commands to the log, and waits for their results.
 async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
-    let written = core.raft.client_write_many(commands.iter().cloned().map(Proposal)).await;
+    let written = core.raft.client_write_many(commands.iter().cloned().map(Proposal), WriteOption::default()).await;
     let mut written = match written {
         // If the core stops, the stream returns an error and ends early. It is polled after its end, hence `fuse`.
         Ok(written) => written.fuse(),

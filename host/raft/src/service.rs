@@ -125,8 +125,12 @@ impl RaftService {
         caller: Caller,
         request: pb::VoteRequest,
     ) -> Result<CheckedVoteRequest<'_>, Status> {
-        let (route, vote_request) = messages::read_vote_request(&request)?;
+        let (route, mut vote_request) = messages::read_vote_request(&request)?;
         let core = self.check_caller(caller, route).await?;
+        if request.hand_over {
+            let own_vote = core.raft.server_metrics().borrow_watched().vote;
+            vote_request.leadership_transfer_from = messages::transferring_leader(vote_request.vote, own_vote);
+        }
         let introduced = core.introducer.handle_introduction(route.from, caller.0, request.introduction);
         Ok(match Self::reject_vote_request(core, route.from, introduced) {
             Some(answer) => CheckedVoteRequest::Rejected(answer),

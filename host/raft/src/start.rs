@@ -377,8 +377,8 @@ fn config(timing: Timing, log_retention: LogRetention) -> Result<Arc<Config>, St
         replication_lag_threshold: log_retention.snapshot_entries.saturating_add(log_retention.kept_entries),
         install_snapshot_timeout: ms(SNAPSHOT_TIMEOUT),
         api_channel_size: Some(WAITING),
-        api_batch_capacity: WAITING,
-        backoff: "50ms 100ms 200ms ..1s".into(),
+        api_batch_capacity: Some(WAITING),
+        backoff: Some("50ms 100ms 200ms ..1s".into()),
         ..Config::default()
     };
     config.validate().map(Arc::new).map_err(core_error)

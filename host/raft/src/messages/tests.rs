@@ -64,6 +64,13 @@ fn a_vote() -> impl Strategy<Value = RaftVote> {
     any::<(u64, u64, bool)>().prop_map(|(term, replica, committed)| types::raft_vote(Vote { term, replica, committed }))
 }
 
+#[test]
+fn only_the_leader_of_the_previous_term_can_have_transferred_its_leadership() {
+    let vote = |term, committed| types::raft_vote(Vote { term, replica: term, committed });
+    let found = [3, 4, 5].map(|term| transferring_leader(vote(5, false), vote(term, true)));
+    assert_eq!(found, [None, Some(vote(4, true)), None]);
+}
+
 proptest! {
     #[test]
     fn messages_of_replicas_round_trip(
@@ -73,10 +80,10 @@ proptest! {
         let heartbeat = AppendEntriesRequest { vote, prev_log_id: at, entries: Vec::new(), leader_commit: other };
         let read = read_append(&round_trip(&write_append(ROUTE, &heartbeat).unwrap())).unwrap();
         prop_assert_eq!((read.vote, read.prev_log_id, read.leader_commit), (vote, at, other));
-        for ours in [Ok(at), Err(StreamAppendError::Conflict(place)), Err(StreamAppendError::HigherVote(vote))] {
+        for ours in [Ok(at), Err(AppendError::Conflict { log_id: place, hint: None }), Err(AppendError::HigherVote(vote))] {
             prop_assert_eq!(read_append_answer(round_trip(&write_append_answer(ours.clone()))), Ok(ours));
         }
-        let ours = VoteRequest { vote, last_log_id: at, leadership_transfer: flag };
+        let ours = VoteRequest::new(vote, at);
         prop_assert_eq!(read_vote_request(&round_trip(&write_vote_request(ROUTE, &ours))), Ok((ROUTE, ours)));
         let ours = VoteResponse::new(vote, at, flag);
         prop_assert_eq!(read_vote_answer(&round_trip(&write_vote_answer(&ours))), Ok(ours));
@@ -138,10 +145,12 @@ fn fuzz_raft_messages() {
         write_append(append.route?, &read_append(&append).ok()?).ok()
     });
     let (at, higher) = (read_place(PLACE), read_vote(vote).unwrap());
-    let answers = [Ok(Some(at)), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(higher))];
+    let answers =
+        [Ok(Some(at)), Err(AppendError::Conflict { log_id: at, hint: None }), Err(AppendError::HigherVote(higher))];
     fuzz(&answers.map(write_append_answer), |answer| read_append_answer(answer).ok().map(write_append_answer));
     fuzz(&[pb::VoteRequest { route, vote, last, hand_over: true, introduction: None }], |request| {
-        read_vote_request(&request).ok().map(|(route, request)| write_vote_request(route, &request))
+        let (route, read) = read_vote_request(&request).ok()?;
+        Some(pb::VoteRequest { hand_over: request.hand_over, ..write_vote_request(route, &read) })
     });
     fuzz(&[head(vec![5])], |part| read_snapshot_head(part).ok().map(|read| head(read.mark)));
     fuzz(&[piece(vec![6])], |part| read_snapshot_piece(part).ok().map(piece));

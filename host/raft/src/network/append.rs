@@ -11,8 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -30,7 +30,7 @@ use crate::types::{RaftVote, Snapshot, Types};
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 type AppendStream = BoxStream<'static, AppendEntriesRequest<Types>>;
-type AnswerStream<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AnswerStream<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
 
 /// Converts the error of a refused exchange: openraft then treats the other replica as unreachable.
 fn exchange_error(refused: &ExchangeError) -> RPCError<Types> {
@@ -125,11 +125,10 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let answers = self.stream_append(Box::pin(stream::once(async { rpc })), option).await?;
         let first = pin!(answers).next().await;
-        let first = first.unwrap_or_else(|| Err(malformed(&Malformed("no answer to an append"))))?;
-        Ok(first.into())
+        first.unwrap_or_else(|| Err(malformed(&Malformed("no answer to an append"))))
     }
 
     fn stream_append<'s, S>(
@@ -260,7 +259,7 @@ struct Answers<'s> {
 
 impl Answers<'_> {
     /// The next answer; `None` at the end.
-    async fn next(&mut self) -> Option<Result<StreamAppendResult<Types>, RPCError<Types>>> {
+    async fn next(&mut self) -> Option<Result<AppendResult<Types>, RPCError<Types>>> {
         let message = loop {
             if self.flow.is_waiting() {
                 match timeout(ANSWER_WITHIN, self.answers.message()).await {
@@ -288,7 +287,7 @@ impl Answers<'_> {
         }
     }
 
-    fn read(&mut self, mut answer: pb::Appended) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
+    fn read(&mut self, mut answer: pb::Appended) -> Result<AppendResult<Types>, RPCError<Types>> {
         let (to, introducer): (u64, &Introducer) = (self.peer.route.to, &self.peer.introducer);
         if std::mem::take(&mut self.is_first) {
             let introduced = introducer.handle_introduction(to, self.peer.key, answer.introduction.take());

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kernel::{ClusterEvent, Rejection};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{Config, OptionalSend, Raft, SnapshotPolicy};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{Disk, Replica, Spool, SpoolLocation};
@@ -39,7 +39,7 @@ impl RaftNetworkV2<Types> for NoNetwork {
         &mut self,
         _: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         Err(no_replica().into())
     }
 
