@@ -90,6 +90,8 @@ pub(crate) struct Evidence<'a> {
     checks: &'a CheckReport,
     /// The texts of the component.
     reasons: &'a [String],
+    /// Whether any service in the queue has ever passed. Only then can the others be told from working ones.
+    knows_passes: bool,
     /// This and the next two fields are filled only if a check has failed.
     views: BTreeMap<Seat, View>,
     /// Number of services in the queue that were working.
@@ -102,10 +104,13 @@ impl<'a> Evidence<'a> {
     pub(crate) fn gather(state: &'a State, checks: &'a CheckReport) -> Self {
         let row = checks.policy.and_then(|policy| state.policies.get(&policy));
         let reasons = row.map_or(&[][..], |row| &row.description.reasons);
-        let mut evidence = Self { state, checks, reasons, views: BTreeMap::new(), working: 0, unanswered: 0 };
+        let knows_passes = state.queued().any(|(_, member)| has_passed_before(member));
+        let mut evidence =
+            Self { state, checks, reasons, knows_passes, views: BTreeMap::new(), working: 0, unanswered: 0 };
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
             let members = state.queued().map(|(_, member)| member).enumerate();
-            let working: Vec<usize> = members.filter(|(_, member)| was_working(member)).map(|(at, _)| at).collect();
+            let working: Vec<usize> =
+                members.filter(|(_, member)| evidence.was_working(member)).map(|(at, _)| at).collect();
             let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !evidence.has_reply(at);
             evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
             evidence.working = working.len();
@@ -135,6 +140,12 @@ impl<'a> Evidence<'a> {
             Some(_) | None => failure.add_lone(round, &self.state.meta.settings),
         }
         Some(failure)
+    }
+
+    /// Whether other services are compared with a member's. One that has never passed shows no change.
+    fn was_working(&self, member: &Member) -> bool {
+        let Some(data) = member.profile.service.as_deref() else { return false };
+        data.failure.is_none_or(|failure| !failure.is_own) && (has_passed_before(member) || !self.knows_passes)
     }
 
     /// Whether the member at a position, which has failed, sent any super a reply that the component could judge.
@@ -172,7 +183,7 @@ impl<'a> Evidence<'a> {
         }
         // If the only service that was working fails, then all do. So do all that reply, if the only one is behind.
         let left_out = if matches!(self.symptom(result), Symptom::Behind(_)) { self.unanswered } else { 0 };
-        all.is_common().unwrap_or(self.working - left_out == 1 && was_working(member) && has_passed_before(member))
+        all.is_common().unwrap_or(self.working - left_out == 1 && self.was_working(member) && has_passed_before(member))
     }
 
     /// Whether the checks of one super show a common cause of a failure; `None` if it checked no other working service.
@@ -184,7 +195,7 @@ impl<'a> Evidence<'a> {
         let Some(view) = self.views.get(&seat) else { return Resemblance::default() };
         let usual = self.state.meta.usual_times.iter().flatten().find(|usual| usual.seat == seat);
         let all = self.compare(view, usual, failed);
-        let own_result = self.checks.result_of(seat, at).filter(|_| was_working(member));
+        let own_result = self.checks.result_of(seat, at).filter(|_| self.was_working(member));
         let own = self.compare(&self.view_of(own_result), usual, failed);
         Resemblance {
             others: all.others - own.others,
@@ -282,11 +293,6 @@ impl<'a> Evidence<'a> {
         let duration_us = median(&mut durations)?.unsigned_abs();
         Some(UsualTimes { seat, value_us: median(&mut values).unwrap_or(0).unsigned_abs(), duration_us })
     }
-}
-
-/// Whether a member's results say something about the others.
-fn was_working(member: &Member) -> bool {
-    member.profile.service.as_deref().is_some_and(|data| data.failure.is_none_or(|failure| !failure.is_own))
 }
 
 fn has_passed_before(member: &Member) -> bool {

@@ -22,13 +22,16 @@ pub struct Damping {
     /// Whether it has failed since. That counts only at its next pass, because a failure can turn out to be shared.
     #[n(2)]
     pub(crate) is_failing: bool,
+    /// Whether the service sent no reply in that failure.
+    #[n(3)]
+    pub(crate) was_silent: bool,
 }
 
 impl Damping {
     pub(super) fn after_pass(before: Option<Self>, round: RoundId) -> Option<Self> {
         let before = before?;
         if before.is_failing {
-            return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, is_failing: false });
+            return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
         if round.since(before.recovered) >= STEADY_ROUNDS {
             return None;
@@ -36,12 +39,17 @@ impl Damping {
         Some(before)
     }
 
-    pub(super) fn after_own_failure(before: Option<Self>) -> Option<Self> {
-        Some(Self { is_failing: true, ..before.unwrap_or_default() })
+    pub(super) fn after_own_failure(before: Option<Self>, has_reply: bool) -> Option<Self> {
+        Some(Self { is_failing: true, was_silent: !has_reply, ..before.unwrap_or_default() })
     }
 
-    pub(super) fn after_shared_failure(before: Option<Self>) -> Option<Self> {
-        before.filter(|before| before.recoveries > 0).map(|before| Self { is_failing: false, ..before })
+    pub(super) fn after_shared_failure(before: Option<Self>, has_reply: bool, round: RoundId) -> Option<Self> {
+        // While the origin is stopped, a reply is the only recovery that a port can show.
+        if has_reply && before.is_some_and(|before| before.was_silent) {
+            return Self::after_pass(before, round);
+        }
+        let before = before.filter(|before| before.recoveries > 0)?;
+        Some(Self { is_failing: false, was_silent: false, ..before })
     }
 
     /// The first round in which it may be listed again: the 1st, 4th, 16th or 64th since its recovery.

@@ -15,7 +15,7 @@ pub(super) enum Finding {
     Passed(Option<Ip>),
     /// It was working, and fails together with most others.
     Shared(Symptom),
-    /// It failed together with most others, and these have recovered.
+    /// It failed together with most others, and these have recovered, or it did so at another address than its last.
     CatchingUp {
         has_reply: bool,
     },
@@ -37,7 +37,10 @@ impl Finding {
         if outcome == CheckOutcome::Failed
             && let Some(failure) = evidence.failure(at, member)
         {
-            if let Some((_, result)) = evidence.deciding_failures(at, member).next()
+            // A member that has moved must not keep a place at its old address.
+            let last_ip = data.listing.or(data.withdrawn).and_then(|place| place.ip);
+            if let Some((seat, result)) = evidence.deciding_failures(at, member).next()
+                && was_tried_at(checks, seat, at, last_ip)
                 && failure.is_shared()
                 && !failure.is_own
             {
@@ -63,7 +66,7 @@ impl Finding {
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
         let is_wrong_there = |(seat, result): (Seat, CheckResult)| {
             result.verdict.is_by_component()
-                && (ip.is_none() || checks.address_of(seat, at).is_none_or(|tried| Some(tried) == ip))
+                && was_tried_at(checks, seat, at, ip)
                 && evidence.is_common_at(seat, at, member, result) == Some(false)
         };
         if checks.failures(at).any(is_wrong_there) {
@@ -86,11 +89,16 @@ impl Finding {
     pub(super) fn damping(self, before: Option<Damping>, round: RoundId) -> Option<Damping> {
         match self {
             Self::Passed(_) => Damping::after_pass(before, round),
-            Self::Shared(_) | Self::CatchingUp { .. } => Damping::after_shared_failure(before),
-            Self::Failed { .. } => Damping::after_own_failure(before),
+            Self::Shared(_) | Self::CatchingUp { .. } => Damping::after_shared_failure(before, self.has_reply(), round),
+            Self::Failed { has_reply } => Damping::after_own_failure(before, has_reply),
             Self::Gone | Self::NoResult => before,
         }
     }
+}
+
+/// Whether a super's failed check may have been at the address of a listing, which is `None` for an approved endpoint.
+fn was_tried_at(checks: &CheckReport, seat: Seat, at: usize, ip: Option<Ip>) -> bool {
+    ip.is_none() || checks.address_of(seat, at).is_none_or(|tried| Some(tried) == ip)
 }
 
 /// The address for the listing of a member that has passed at some super; `None` if that pass does not list it.

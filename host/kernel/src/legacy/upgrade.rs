@@ -39,6 +39,7 @@ impl State {
                 recoveries: relapses.count.saturating_add(relapses.passing_since.is_some().into()),
                 recovered: relapses.passing_since.unwrap_or_default(),
                 is_failing: relapses.passing_since.is_none(),
+                was_silent: false,
             });
             fx.store_profile(*node, member);
         }

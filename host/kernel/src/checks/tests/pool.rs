@@ -129,6 +129,41 @@ fn a_super_that_fails_everybody_does_not_empty_the_pool_while_the_others_cannot_
 }
 
 #[test]
+fn a_port_that_flaps_while_the_origin_is_stopped_is_damped() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    let stale = measured(AGE, 31);
+    world.struck([stale; 4]);
+    let pools = [(); 3].map(|()| {
+        world.struck([refused(), stale, stale, stale]);
+        world.struck([stale; 4]);
+        world.pooled()
+    });
+    assert_eq!(pools, ["ABCD", "BCD", "BCD"]);
+}
+
+#[test]
+fn a_mirror_that_moves_while_the_origin_is_stopped_does_not_keep_its_old_address() {
+    let mut world = World::with_pool("enforce", "ABC");
+    let mut partial = checked(0, "fff");
+    let addresses = [V6, V4, V4].into_iter().zip(0..).map(|(value, index)| Indexed { index, value });
+    partial.checks.as_mut().unwrap().columns.addresses = Some(addresses.collect());
+    world.settle_partial(partial);
+    assert_eq!(world.pool_state(), ("BC".into(), Some(OldCause::AllFailed)));
+}
+
+#[test]
+fn services_that_never_passed_have_no_common_cause_and_hide_none() {
+    let mut world = World::with_checks("enforce", "ABCDEF");
+    world.measure_times();
+    world.change_meta(|meta| meta.settings.moves_min = 6);
+    let struck = [(); 4].map(|()| world.struck_by(NOT_FOUND, "--xxxx"));
+    assert_eq!(struck.last().unwrap(), "CDEF");
+    let (stale, wrong) = (measured(AGE, 31), NOT_FOUND.into());
+    world.struck([stale, stale, wrong, wrong, wrong, wrong]);
+    assert_eq!(world.pooled(), "AB");
+}
+
+#[test]
 fn an_outage_that_begins_within_a_round_does_not_shrink_the_pool() {
     let mut world = World::with_pool("enforce", "ABCD");
     world.check_round("fffp");
