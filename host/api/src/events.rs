@@ -52,7 +52,7 @@ pub struct OwnRoundEvent {
     pub time_ms: u64,
     /// The settled round.
     pub round: u64,
-    /// `up` or `down`; null if it had no fair chance to answer.
+    /// `up` or `down`; null if it did not serve, and has an excuse.
     pub presence: Option<String>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
     pub standing: String,

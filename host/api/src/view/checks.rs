@@ -162,7 +162,7 @@ pub struct RoundChecks {
     pub mode: Cow<'static, str>,
     /// Number of members that passed the check of a super.
     pub passed: u32,
-    /// Number of members that failed all checks.
+    /// Number of members that failed a check, and passed none.
     pub failed: u32,
     /// Number of members that were not checked, or whose checks do not count.
     pub unknown: u32,

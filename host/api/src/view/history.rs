@@ -26,9 +26,9 @@ pub struct RoundSummary {
     pub causes: Vec<Cow<'static, str>>,
     /// Number of members that answered, and passed their check if checks were enforced.
     pub up: u32,
-    /// Number of members that had a fair chance to answer but did not, or that failed an enforced check.
+    /// Number of members that did not answer or failed an enforced check, without an excuse.
     pub down: u32,
-    /// Number of members that had no fair chance to answer.
+    /// Number of members that did not serve, and had an excuse.
     pub unknown: u32,
     /// Number of banned members outside of the queue, without retired and expelled ones; 0 before feature level 5.
     #[serde(default)]
@@ -204,7 +204,7 @@ pub struct RoundMember {
     pub node: Option<String>,
     /// Display name; null if it has none.
     pub name: Option<String>,
-    /// `up` or `down`; null if the member had no fair chance to answer.
+    /// `up` or `down`; null if the member did not serve, and had an excuse.
     pub presence: Option<&'static str>,
     /// Points that it gained or lost; null if there was no decision.
     pub points: Option<i64>,

@@ -144,7 +144,7 @@ pub struct NodeView {
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
     #[serde(default)]
     pub last_served_ms: Option<u64>,
-    /// What policies got for the last settled round: `up` or `down`; null if it had no fair chance to answer. If checks
+    /// What policies got for the last settled round: `up` or `down`; null if it had an excuse not to serve. If checks
     /// are enforced, a node that answered and failed its check is `down`.
     pub presence: Option<Cow<'static, str>>,
     /// Whether it answered a ping in the last settled round. If it is `down` nevertheless, it failed its check.

@@ -255,7 +255,7 @@ pub struct OwnStatus {
     pub warning: Option<String>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     pub earliest_return: Option<u64>,
-    /// `up` or `down` in the last settled round; null also if it had no fair chance to answer.
+    /// `up` or `down` in the last settled round; null also if it did not serve, and had an excuse.
     pub presence: Option<Cow<'static, str>>,
     /// The active and scheduled policies; null if no super has sent them.
     pub rules: Option<RulesView>,

@@ -56,7 +56,7 @@ pub struct MemberCounts {
     pub up: u64,
     /// In the queue, and down in the last settled round.
     pub down: u64,
-    /// In the queue, without a fair chance to answer in the last settled round, or not observed yet.
+    /// In the queue, and excused in the last settled round, or not observed yet.
     pub unknown: u64,
     /// Banned, even if the last round of the ban is over.
     pub banned: u64,

@@ -28,7 +28,8 @@ pub struct LastSeen {
 /// The facts in the record of a round.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct RecordedFacts {
-    /// The members that have served lately, without retired and expelled ones.
+    /// The members that have served lately, without retired and expelled ones. If there is none, those that have ever
+    /// served, so that a long outage stays visible.
     #[n(0)]
     pub network: ConditionCounts,
     /// The members that neither served nor were simply [out](Condition::Out), in order of number.
@@ -83,7 +84,11 @@ impl State {
     /// once tried a node would otherwise lower it for a month.
     pub fn is_active(&self, node: &NodeId, member: &Member, now_ms: u64) -> bool {
         let Some(served_ms) = self.last_served_ms(member) else { return false };
-        now_ms.saturating_sub(served_ms) < LATELY_MS && member.retirement().is_none() && self.check_key(node).is_ok()
+        now_ms.saturating_sub(served_ms) < LATELY_MS && self.may_return(node, member)
+    }
+
+    fn may_return(&self, node: &NodeId, member: &Member) -> bool {
+        member.retirement().is_none() && self.check_key(node).is_ok()
     }
 
     /// Stores the facts of a round. Call this before the settlement changes any member.
@@ -92,6 +97,7 @@ impl State {
             return;
         }
         let mut recorded = RecordedFacts::default();
+        let mut inactive = ConditionCounts::default();
         let mut queued = Vec::with_capacity(self.queue.len());
         for (node, member) in self.members.iter() {
             let mut is_active = true;
@@ -107,6 +113,8 @@ impl State {
             }
             if is_active {
                 recorded.network.add(facts.condition, 1);
+            } else if member.hot.last_up > RoundId(0) && self.may_return(node, member) {
+                inactive.add(facts.condition, 1);
             }
             if !matches!(facts.condition, Condition::Up | Condition::Out) {
                 recorded.others.push((member.profile.summary().number, facts));
@@ -119,6 +127,9 @@ impl State {
         let members = self.members.values_mut().filter(|member| member.hot.queue_state.is_queued());
         for (member, seen) in members.zip(queued) {
             member.hot.last_seen = Some(seen);
+        }
+        if recorded.network.total() == 0 {
+            recorded.network = inactive;
         }
         recorded.others.sort_unstable_by_key(|(number, _)| *number);
         record.facts = Some(recorded);

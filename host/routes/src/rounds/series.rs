@@ -57,9 +57,9 @@ pub struct RoundBucket {
     pub suspect_rounds: u64,
     /// Members that were up.
     pub up: u64,
-    /// Members that had a fair chance to answer but did not, or that failed an enforced check.
+    /// Members that did not answer or failed an enforced check, without an excuse.
     pub down: u64,
-    /// Members that had no fair chance to answer.
+    /// Members that did not serve, and had an excuse.
     pub unknown: u64,
     /// Banned members outside of the queue. A member that stays away moves from `down` to here, so plot both.
     pub banned: u64,
@@ -152,7 +152,7 @@ pub struct NodeRound {
     pub condition: &'static str,
     /// What the supers saw, as in `/v1/nodes`; null if the member was banned or had left.
     pub observation: Option<&'static str>,
-    /// `up` or `down`; null if the member was not in the queue, or had no fair chance to answer.
+    /// `up` or `down`; null if the member was not in the queue, or did not serve and had an excuse.
     pub presence: Option<&'static str>,
     /// Whether it answered, and was down because its service failed the check.
     pub failed_check: bool,

@@ -1,6 +1,8 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
+use kernel::members::Member;
 use kernel::policies::decide::Slot;
+use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, Standing, State};
 use supernode::SuperPart;
 
@@ -151,6 +153,16 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
     format!("{name:<12} {role:<8} round {settled}   {} attached{lag}{unreachable}", part.streams.count())
 }
 
+/// What the supers saw of a member in the queue, with or without an excuse.
+fn seen_word(state: &State, member: &Member) -> Option<&'static str> {
+    match state.facts_of(member).observation {
+        _ if !member.hot.queue_state.is_queued() => None,
+        Observation::Served => Some("up"),
+        Observation::FailedCheck | Observation::NoAnswer | Observation::NotSeen => Some("down"),
+        Observation::Unobserved => None,
+    }
+}
+
 fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
     let id = follower.key.id();
     let member = state.and_then(|state| state.members.get(&id));
@@ -174,7 +186,7 @@ fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> R
     Row {
         name: follower.name().into(),
         key: id.short(),
-        presence: member.and_then(|member| member.hot.presence.name()).unwrap_or(crate::text::NONE),
+        presence: state.zip(member).and_then(|(state, member)| seen_word(state, member)).unwrap_or(crate::text::NONE),
         standing: member.map_or("", |member| member.hot.standing.name()),
         strikes: member.map_or(0, |member| member.hot.strikes),
         earned: member.map_or(0, |member| member.hot.earned.0),

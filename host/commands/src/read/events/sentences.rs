@@ -7,6 +7,7 @@ use api::events::{
 use api::kinds::{LAGGED, OwnerEventKind, RecordEventKind};
 use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
 use kernel::PolicyEventKind;
+use kernel::checks::result::CheckOutcome;
 use serde_json::Value;
 
 use crate::client::{decode, printable};
@@ -109,7 +110,9 @@ pub fn author(change: &ChangeView) -> String {
 }
 
 fn own_round(event: &OwnRoundEvent) -> String {
-    let presence = event.presence.as_deref().unwrap_or("not observed");
+    let has_failed = event.checks.as_ref().is_some_and(|checks| checks.outcome == CheckOutcome::Failed.name());
+    let presence =
+        event.presence.as_deref().unwrap_or(if has_failed { "down, with an excuse" } else { "not observed" });
     let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
     let (round, standing, earned) = (event.round, &event.standing, points(event.earned));
     format!("round {round}: this node was {presence}, has the standing {standing} and {earned}{warning}")

@@ -271,3 +271,13 @@ fn the_network_counts_the_members_that_have_served_lately() {
     }
     assert_eq!((counts[0], counts[23]), ((3, 4), (3, 3)), "E has never served, and D not for a day");
 }
+
+#[test]
+fn an_outage_of_all_members_is_counted_however_long_it_lasts() {
+    let mut world = cluster("ABC");
+    world.change_meta(|meta| meta.settings.interval_ms = 3_600_000);
+    let writes = (0..30).map(|_| world.check_round("mmm").writes).last().unwrap();
+    let record =
+        writes.into_iter().find_map(|write| if let crate::RowWrite::Round(it) = write { Some(it) } else { None });
+    assert_eq!(record.unwrap().network_conditions().doubtful, 3);
+}

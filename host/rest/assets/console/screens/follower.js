@@ -3,7 +3,7 @@
 import { html } from "../vendor/preact.js";
 import { request } from "../lib/api.js";
 import { readEvents } from "../lib/event-stream.js";
-import { capitalize, count, duration, nodeName, number, percent, policyName, time } from "../lib/format.js";
+import { capitalize, duration, nodeName, number, policyName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf, withCode } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
@@ -34,7 +34,11 @@ const COMMANDS = {
 const NOT_ADMITTED = ["not_invited", "unknown_invitation", "used_invitation"];
 const KEY_REFUSED = ["expelled", "key_replaced"];
 
-const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
+/** A failed check is shown as such, also if it was excused. */
+function factsOf({ presence, checks }) {
+  const hasFailed = checks?.mode === "enforce" && checks.outcome === "failed";
+  return hasFailed ? { condition: "down", observation: "failed_check" } : { condition: presence ?? "unobserved" };
+}
 
 /** A link to a screen of the super; null unless a super has announced a web address. */
 const superLink = ({ super_url: url }, screen, text) =>
@@ -44,10 +48,10 @@ const superLink = ({ super_url: url }, screen, text) =>
 async function readRounds(path) {
   const reported = [];
   for await (const { data } of readEvents(await request(path))) if (data.round) reported.push(data);
-  const byRound = new Map(reported.map((event) => [event.round, { ...event, failed_check: isDownByCheck(event) }]));
+  const byRound = new Map(reported.map((event) => [event.round, { ...event, ...factsOf(event) }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
-  return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round });
+  return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round, condition: "unobserved" });
 }
 
 function admissionNotice({ node, refused }) {
@@ -122,7 +126,6 @@ function Service({ status: { service, checks } }) {
 export default function Follower({ status }) {
   const rounds = useResource(`v1/events?kinds=round&recent=${ROUNDS}&follow=false`, { load: readRounds, gapMs: 500 });
   const all = rounds.data ?? [];
-  const up = all.filter(({ presence }) => presence === "up").length;
   const facts = {
     "Connected to": status.connected_to.map((address) => address.split("@").at(-1)).join(", ") || "no super",
     "Console of the super": superLink(status, "", status.super_url),
@@ -143,8 +146,6 @@ export default function Follower({ status }) {
     ${maintenanceNotice(status.maintenance)}
     <div class="stats">
       <${Stat} label="Standing" value=${badge(status.standing)} note=${status.round > 0 && `after round ${status.round}`} />
-      <${Stat} label="Seen up" value=${percent(all.length ? (100 * up) / all.length : null)}
-        note="${up} of ${count(all.length, "round")}" />
       <${Stat} label="Balance today" value=${number(status.earned)} note="points" />
       <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
     </div>

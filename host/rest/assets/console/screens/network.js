@@ -46,7 +46,8 @@ function Stats({ status, counts, health }) {
   const list = (states) => Object.entries(states).flatMap(([word, nodes]) => (nodes > 0 ? `${number(nodes)} ${word}` : [])).join(", ");
   const missing = list({ down, doubtful, unknown: unobserved, "banned or gone": out });
   const gone = list({ "in maintenance": maintenance, inactive: health?.inactive, retired: counts?.retired, expelled: counts?.expelled });
-  const ofAll = (value) => (value == null ? NONE : `${number(value)} of ${number(health.nodes - health.inactive - maintenance)}`);
+  const expected = () => (health.inactive === health.nodes ? health.nodes : health.nodes - health.inactive - maintenance);
+  const ofAll = (value) => (value == null ? NONE : `${number(value)} of ${number(expected())}`);
   return html`<div class="stats">
     <${Stat} label="Nodes up" value=${ofAll(up)} note=${[missing, gone && `not counting ${gone}`].filter(Boolean).join("; ")} />
     ${
