@@ -309,6 +309,7 @@ impl State {
         let Rewind { from_ms, to_ms, .. } = rewind;
         let size_ms = from_ms.saturating_sub(to_ms);
         self.meta.settled_ms = self.meta.settled_ms.min(to_ms);
+        self.rewind_failures(to_ms, fx);
         self.drop_expired_permits();
         for permit in self.meta.permits.iter_mut().flatten() {
             permit.expires_ms = permit.expires_ms.saturating_sub(size_ms);

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::SlotRow;
 use crate::base::limits::{FAILING_MS, FAILING_ROLLBACK_MS, FAULT_WINDOW_ROUNDS};
+use crate::checks::CheckMode;
 use crate::policies::decide::{FaultKind, Slot};
 use crate::{Digest, Effects, FeatureLevel, RoundId, RowWrite, State};
 
@@ -61,21 +62,40 @@ impl State {
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
 
-    /// The latest recent failure of a slot. One that caused an automatic rollback has priority, and is recent for
-    /// longer.
+    /// The latest recent failure of a slot. One that caused an automatic rollback is recent for longer, and has
+    /// priority unless the active policy fails too.
     pub fn recent_failure(&self, slot: Slot) -> Option<&PolicyFailure> {
         let is_recent = |failure: &&PolicyFailure| {
             let period_ms = if failure.caused_rollback { FAILING_ROLLBACK_MS } else { FAILING_MS };
             self.meta.settled_ms.saturating_sub(failure.time_ms) < period_ms
                 || self.meta.settled.since(failure.round) < FAULT_WINDOW_ROUNDS
         };
-        self.slot(slot).row.failures().iter().filter(is_recent).max_by_key(|failure| failure.caused_rollback)
+        let row = &self.slot(slot).row;
+        let priority = |failure: &&PolicyFailure| (Some(failure.policy) == row.active, failure.caused_rollback);
+        row.failures().iter().filter(is_recent).max_by_key(priority)
     }
 
     /// Whether a policy of the slot has failed recently. Below feature level 7, only the last rounds are known.
     pub fn is_failing(&self, slot: Slot) -> bool {
+        if self.has_level(FeatureLevel::SEVEN) {
+            return self.recent_failure(slot).is_some();
+        }
         let row = &self.slot(slot).row;
-        self.recent_failure(slot).is_some() || row.faults_in_a_row.is_some() || !row.faults.is_empty()
+        let is_called = slot != Slot::Check || self.check_mode() != CheckMode::Off;
+        is_called && (row.faults_in_a_row.is_some() || !row.faults.is_empty())
+    }
+
+    /// Moves the times of failures back with the cluster's time, so that they do not stay recent until it returns.
+    pub(crate) fn rewind_failures(&mut self, to_ms: u64, fx: &mut Effects) {
+        for slot in Slot::ALL {
+            let row = &mut self.slot_mut(slot).row;
+            if row.failures().iter().any(|failure| failure.time_ms > to_ms) {
+                for failure in row.failures.iter_mut().flatten() {
+                    failure.time_ms = failure.time_ms.min(to_ms);
+                }
+                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            }
+        }
     }
 }
 
@@ -127,6 +147,28 @@ mod tests {
         world.operate("corrected", activate).reply.unwrap();
         settle(&mut world, 2, None);
         assert_eq!(world.state.slot(Slot::Ban).row.failures, None);
+    }
+
+    #[test]
+    fn a_fault_of_the_active_policy_comes_before_an_earlier_rollback() {
+        let mut world = World::create(Settings::default(), &["strikes"]);
+        world.raise_level(FeatureLevel::SEVEN);
+        world.stage("row:3,5", true);
+        world.operate("", Operation::Activate { slot: Slot::Ban, policy: policy("row:3,5"), round: None });
+        settle(&mut world, 2, None);
+        settle(&mut world, 4, Some(FaultKind::Trap));
+        settle(&mut world, 2, None);
+        assert_eq!(world.state.recent_failure(Slot::Ban).unwrap().policy, policy("row:3,5"));
+        settle(&mut world, 1, Some(FaultKind::Trap));
+        assert_eq!(world.state.recent_failure(Slot::Ban).unwrap().policy, policy("strikes"));
+    }
+
+    #[test]
+    fn a_rewind_moves_the_time_of_a_failure() {
+        let mut world = world(10_000, FeatureLevel::SEVEN);
+        settle(&mut world, 1, Some(FaultKind::Trap));
+        world.state.rewind_failures(5, &mut Effects::default());
+        assert_eq!(world.state.slot(Slot::Ban).row.failures()[0].time_ms, 5);
     }
 
     #[test]

@@ -53,7 +53,7 @@ pub struct Health {
     pub suspect_rounds: Option<u32>,
     /// Active and scheduled policies that a super or validator cannot run.
     pub unready_policies: Vec<UnreadyPolicy>,
-    /// Active policies whose latest calls all failed.
+    /// Slots in which a policy has failed recently.
     pub failing_policies: Vec<FailingPolicy>,
     /// Policies of this super's config file that the cluster does not accept yet.
     pub waiting_policies: Vec<Waiting>,

@@ -60,7 +60,8 @@ impl PendingChange {
             return Some(ProposalResult::Unchanged { policy: self.policy });
         }
         // An automatic return is no decision against this change, which may be the correction of the failed policy.
-        if row.scheduled.is_some_and(|scheduled| scheduled.is_rollback) {
+        let has_returned = row.failures().iter().any(|it| it.caused_rollback && Some(it.policy) == self.replaces);
+        if row.scheduled.map_or(has_returned, |scheduled| scheduled.is_rollback) {
             self.replaces = target;
         }
         if target != self.replaces {
@@ -197,5 +198,37 @@ impl PolicyManager {
             PolicyError::Group(_) => {}
         }
         Ok(change.wait_for(Obstacle::FailedStep(error.to_string())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::Component;
+    use kernel::policies::decide::{Fault, FaultKind};
+    use kernel::round::Presence;
+    use kernel::{Answer, Command, Settings, testing};
+
+    use super::*;
+    use crate::test_cluster::TestCluster;
+
+    fn settle_with_fault(cluster: &mut TestCluster) {
+        let (state, policy) = (&cluster.state, &cluster.policy);
+        let report = testing::report(state, |_| Presence::Up);
+        let mut settle = testing::settlement(state, report, policy, policy, state.meta.settled_ms + 1_000);
+        settle.ban.answer = Answer::Fault(Fault::new(FaultKind::Trap, "unreachable"));
+        assert!(cluster.apply(Command::Settle(Box::new(settle))).is_some());
+    }
+
+    #[test]
+    fn a_change_outlasts_an_automatic_return_that_it_did_not_see_coming() {
+        let mut cluster = TestCluster::new(Settings::default(), 1);
+        let source = PolicySource { component: Component::Builtin("corrected".into()), config: "{}".into() };
+        let mut change = PendingChange::new(&cluster.state, Slot::Ban, &source, Arc::from([1]), AuthMethod::File);
+        for _ in 0..4 {
+            settle_with_fault(&mut cluster);
+        }
+        let row = &cluster.state.slot(Slot::Ban).row;
+        assert!(row.scheduled.is_none() && row.active != change.replaces, "the return is over");
+        assert!(change.result_in(&cluster.state).is_none(), "the policy is still to be staged");
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::bail;
 use config::Config;
@@ -17,9 +18,12 @@ use super::addresses;
 use super::replica::Replica;
 use crate::SuperPart;
 use crate::group::Group;
-use crate::policy_manager::{ProposalResult, ReloadResult};
+use crate::policy_manager::{Obstacle, ProposalResult, ReloadResult, Waiting};
 use crate::rounds::main_loop::Supernode;
 use crate::shadow::{self, ShadowRunner};
+
+/// How often a new cluster tries again to activate its policies, before its rounds begin without them.
+const FOUNDER_RETRIES: u32 = 10;
 
 pub(super) struct Startup {
     pub part: Arc<SuperPart>,
@@ -73,7 +77,14 @@ impl Startup {
         // Compile the active policies before any round opens, even if this super reported them as ready before it
         // restarted.
         part.policies.compile_missing(&mut BTreeSet::new()).await?;
-        let reload = part.policies.apply_file(config).await?;
+        let mut reload = part.policies.apply_file(config).await?;
+        for _ in 0..FOUNDER_RETRIES {
+            if !has_failed_step(&part.group, &reload) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            reload = part.policies.apply_file(config).await?;
+        }
         check_founder_policies(&part.group, &reload)?;
         self.update_own_address().await;
         part.listed.set(config);
@@ -127,13 +138,24 @@ impl Startup {
     }
 }
 
+fn lacks_first_policy(group: &Group, slot: Slot) -> bool {
+    group.read(|state| state.meta.settled.0 == 0 && state.slot(slot).row.active.is_none())
+}
+
+/// Whether the first round would lack a policy of the config only because a step failed, as on a slow disk.
+fn has_failed_step(group: &Group, reload: &ReloadResult) -> bool {
+    reload.slots.iter().any(|(slot, outcome)| {
+        matches!(outcome, ProposalResult::Waiting(Waiting { obstacle: Obstacle::FailedStep(_), .. }))
+            && lacks_first_policy(group, *slot)
+    })
+}
+
 /// Fails if a policy of the config was rejected and its slot has no active policy for the first round. Later, a
 /// rejected policy changes nothing, because the active one stays.
 fn check_founder_policies(group: &Group, reload: &ReloadResult) -> anyhow::Result<()> {
     for (slot, outcome) in &reload.slots {
-        let has_no_policy = group.read(|state| state.meta.settled.0 == 0 && state.slot(*slot).row.active.is_none());
         if let ProposalResult::Refused { component, findings } = outcome
-            && has_no_policy
+            && lacks_first_policy(group, *slot)
         {
             bail!("the {slot} policy {component} was rejected:\n  {}", findings.join("\n  "));
         }

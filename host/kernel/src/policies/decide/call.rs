@@ -34,7 +34,7 @@ pub mod presence {
     pub const DOWN: u8 = 0;
     /// The member answered a ping.
     pub const UP: u8 = 1;
-    /// No super had a fair chance to observe the member.
+    /// The member did not serve, and has an excuse.
     pub const UNKNOWN: u8 = 2;
 }
 

@@ -20,7 +20,7 @@ pub(super) async fn wait_for_alert(node: &Node, code: &str) -> Alert {
     found.await.unwrap()
 }
 
-/// Waits until a super has exactly these alerts, apart from one about suspect rounds.
+/// Waits until a super has exactly these alerts, apart from those that a busy machine causes.
 pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let context = node.context();
     let alerts = &context.part::<SuperPart>().unwrap().alerts;
@@ -28,8 +28,9 @@ pub(super) async fn wait_for_alerts(node: &Node, wanted: &[&str]) {
     let expected = timeout(HANG, async {
         loop {
             codes = alerts.firing().iter().map(|alert| alert.code.clone()).collect::<Vec<_>>();
-            // On a busy machine the supers are late in every round, which makes the rounds suspect.
-            codes.retain(|code| code != "rounds_suspect" || wanted.contains(&"rounds_suspect"));
+            // On a busy machine the supers are late in every round, and a policy can miss its deadline.
+            let is_from_load = |code: &str| ["rounds_suspect", "policy_failing"].contains(&code);
+            codes.retain(|code| !is_from_load(code) || wanted.contains(&&**code));
             if codes == wanted {
                 return;
             }
