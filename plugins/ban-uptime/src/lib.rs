@@ -101,6 +101,8 @@ impl Uptime {
                 format!("banned for {ban_for}: uptime over {window} is under {step}; the limit is {ban_below}")
             } else if step <= warn_below {
                 format!("warned: uptime over {window} is under {step}; the limit is {warn_below}, and {ban}")
+            } else if warn_below == ban_below {
+                format!("missed a round: uptime over {window} is under {step}; {ban}")
             } else {
                 format!("missed a round: uptime over {window} is under {step}; a warning follows below {warn_below}")
             }
@@ -117,6 +119,10 @@ impl Policy for Uptime {
         let ban_for = config.duration("ban_for")?.unwrap_or(Limit { us: HOUR_US });
         if !(10 * SECOND_US..=365 * DAY_US).contains(&window.us) {
             return Err(format!("`window` is {window}; it may be 10 s to 365 days"));
+        }
+        // The default guardrail would shorten the ban, and the reason would then be untrue.
+        if ban_for.us > 30 * DAY_US {
+            return Err(format!("`ban_for` is {ban_for}; it may be at most 30 days"));
         }
         for (key, limit) in [("warn_below", warn_below), ("ban_below", ban_below)] {
             if limit.0 > 0 && limit < MIN_LIMIT {

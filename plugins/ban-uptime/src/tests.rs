@@ -109,9 +109,17 @@ fn a_bad_config_is_refused_with_the_reason() {
         (r#"{"ban_below":"95%"}"#, "`warn_below` (90 %) is under `ban_below` (95 %)"),
         (r#"{"ban_below":"0.8%"}"#, "`ban_below` is 0.8 %; it may be 3 % to 100 %"),
         (r#"{"window":"1s"}"#, "`window` is 1 s; it may be 10 s to 365 days"),
+        (r#"{"ban_for":"31d"}"#, "`ban_for` is 31 days; it may be at most 30 days"),
         (r#"{"windw":"1d"}"#, "unknown key `windw`; did you mean `window`?"),
     ] {
         let why = describe::<Uptime>(config).unwrap_err();
         assert!(why.starts_with(start), "{why}");
     }
+}
+
+#[test]
+fn no_warning_is_announced_where_a_ban_comes_first() {
+    let reasons = describe::<Uptime>(r#"{"warn_below":"80%","ban_below":"80%"}"#).unwrap().reasons;
+    assert!(reasons.iter().any(|reason| reason.ends_with("is under 90 %; a ban follows below 80 %")), "{reasons:?}");
+    assert!(!reasons.iter().any(|reason| reason.contains("warn")), "{reasons:?}");
 }

@@ -27,6 +27,9 @@ pub(crate) fn rules(config: &mut Config) -> Result<Vec<Rule>, String> {
     numbered.map(|(number, value)| rule(value, max_points).map_err(|why| format!("rule {number}: {why}"))).collect()
 }
 
+/// Supers round shorter round trips up to this.
+const MIN_RTT_US: i64 = 64;
+
 fn rule(value: &Value, max_points: u64) -> Result<Rule, String> {
     let Value::Object(entries) = value else { return Err("a rule must be a table, such as {\"points\":10}".into()) };
     if let Some((unknown, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str())) {
@@ -39,7 +42,11 @@ fn rule(value: &Value, max_points: u64) -> Result<Rule, String> {
         conditions.push(Condition::Class(class.ok_or("`class` must be a whole number from 0 to 4294967295")?));
     }
     if let Some(value) = get("max_rtt") {
-        conditions.push(Condition::MaxRtt(duration("max_rtt", value, "50ms")?));
+        let limit = duration("max_rtt", value, "50ms")?;
+        if limit.us < MIN_RTT_US {
+            return Err(format!("it can never match, because supers report no round trip under {MIN_RTT_US} µs"));
+        }
+        conditions.push(Condition::MaxRtt(limit));
     }
     if let Some(value) = get("standing") {
         conditions.push(Condition::Standing(standings(value)?));

@@ -36,6 +36,7 @@ fn a_rule_behind_wider_rules_is_refused() {
     for (rules, start) in [
         (r#"{"points":1},{"class":2,"points":2}"#, "rule 2 can never match, because rule 1 matches"),
         (r#"{"max_rtt":"1s","points":1},{"max_rtt":"1000ms","class":1,"points":2}"#, "rule 2 can never match"),
+        (r#"{"max_rtt":"50us","points":1}"#, "rule 1: it can never match, because supers report no round trip"),
         (r#"{"min_age":"1d","points":1},{"min_age":"2d","points":2}"#, "rule 2 can never match"),
         (
             r#"{"standing":"good","points":1},{"standing":["warned","probation"],"points":2},{"points":3}"#,
