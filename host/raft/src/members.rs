@@ -115,12 +115,18 @@ impl Inner {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let mut metrics = core.raft.server_metrics();
         let mut known_leader = None;
-        loop {
+        // A leader can make the first step of a change, lose its leadership, and then answer that it does not lead.
+        let mut may_be_in_log = false;
+        let failure = loop {
+            may_be_in_log |= metrics.borrow_watched().state.is_leader();
             let changed = match known_leader.take() {
                 Some(leader) => match core.replica(leader) {
                     Some(replica) => {
                         match inner.calls.change(core.route(leader), &replica, change.clone(), deadline).await {
-                            Ok(changed) => changed,
+                            Ok(changed) => {
+                                may_be_in_log = true;
+                                changed
+                            }
                             Err(CallError::Lost { .. }) => LeaderAnswer::Answer(ChangeResult::Unknown),
                             Err(CallError::NotSent { .. } | CallError::Refused { .. }) => LeaderAnswer::NotLeader(None),
                         }
@@ -143,13 +149,14 @@ impl Inner {
                     () = sleep_until((Instant::now() + RETRY_PAUSE).min(deadline)) => {}
                     // After Raft has stopped, this fails at once. Waking up for that would keep a core busy.
                     Ok(()) = metrics.changed() => {}
-                    () = inner.stopping.cancelled() => return Err(GroupError::Stopped.into()),
+                    () = inner.stopping.cancelled() => break GroupError::Stopped,
                 }
             }
             if Instant::now() >= deadline {
-                return Err(GroupError::NoLeader.into());
+                break GroupError::NoLeader;
             }
-        }
+        };
+        Err(ChangeError::Group(if may_be_in_log { GroupError::Unknown } else { failure }))
     }
 
     /// Makes the change, if this replica leads. It runs in its own task, so that both steps are made even if the caller

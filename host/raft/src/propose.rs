@@ -405,7 +405,8 @@ async fn write_commands(core: &Core, commands: &[Arc<Command>], deadline: Instan
         .collect()
 }
 
-/// Appends commands to the log, and waits for their results.
+/// Appends commands to the log, and waits for their results. Once openraft has a command, other replicas may store it
+/// even if this one cannot. So from then on, every failure is [`GroupError::Unknown`].
 async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Instant) -> Vec<Attempt<ProposeResult>> {
     let unknown = || Attempt::Done(Err(GroupError::Unknown));
     let written = core.raft.client_write_many(commands.iter().cloned().map(Proposal), WriteOption::default()).await;
@@ -428,8 +429,7 @@ async fn append_commands(core: &Core, commands: &[Arc<Command>], deadline: Insta
                 tracing::debug!(%error, "a proposed command was not answered");
                 unknown()
             }
-            Ok(Some(Err(_fatal))) => Attempt::Done(Err(GroupError::Stopped)),
-            Ok(None) | Err(_) => unknown(),
+            Ok(Some(Err(_)) | None) | Err(_) => unknown(),
         });
     }
     attempts

@@ -31,7 +31,8 @@ pub(super) fn no_answer(message: impl Into<String>, hint: impl Into<String>) -> 
 /// Whether the failed request may have been carried out.
 pub fn is_outcome_unknown(failure: &Failure) -> bool {
     let is_lost = failure.more.as_ref().is_some_and(|more| more.contains_key(OUTCOME));
-    is_lost || failure.has_code(Code::OutcomeUnknown)
+    // Supers before 0.8.0 answer `stopping` also for a command that is in the log.
+    is_lost || failure.has_code(Code::OutcomeUnknown) || failure.has_code(Code::Stopping)
 }
 
 impl ApiClient {
@@ -121,5 +122,6 @@ impl ApiClient {
 
 /// Whether a repetition can succeed soon. A failure without a code comes from the connection.
 fn is_temporary(failure: &Failure) -> bool {
-    failure.code.is_none() || matches!(failure.known_code(), Some(Code::NoLeader | Code::Stopping | Code::Busy))
+    failure.code.is_none()
+        || matches!(failure.known_code(), Some(Code::NoLeader | Code::NotInGroup | Code::NotReady | Code::Busy))
 }

@@ -189,7 +189,9 @@ fn idempotency_key(request: &str) -> &str {
 #[tokio::test]
 async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
     let page_of_proxy = "HTTP/1.1 502 Bad Gateway\r\ncontent-length: 6\r\n\r\n<html>";
-    for lost in ["", page_of_proxy] {
+    let problem = r#"{"type":"x","title":"x","status":503,"detail":"x","code":"stopping","hint":"x"}"#;
+    let stopping = format!("HTTP/1.1 503 Service Unavailable\r\ncontent-length: {}\r\n\r\n{problem}", problem.len());
+    for lost in ["", page_of_proxy, stopping.as_str()] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let known = r#"{"problems":[{"code":"keys_unsupported"}]}"#;

@@ -13,7 +13,7 @@ use crate::members::ChangeError;
 
 impl Group {
     /// Transfers leadership, if this replica has it and another voter can take over within `within`, then stops.
-    /// Pending commands get [`GroupError::Stopped`](super::GroupError::Stopped).
+    /// Commands that may be in the log get [`GroupError::Unknown`](super::GroupError::Unknown).
     pub fn stop(&self, within: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let inner = &self.inner;

@@ -99,13 +99,14 @@ async fn a_failed_commit_stops_the_node_with_a_message() {
     let (group, _, tasks) = start(&disks, new_cluster("lab", 1)).await.unwrap();
     // After a second opening, every operation of the first log fails.
     let _second_log = store::LogFile::open(&disks.log).unwrap();
-    assert_eq!(group.propose(join(1, &group)).await, Err(GroupError::Stopped));
+    assert_eq!(group.propose(join(1, &group)).await, Err(GroupError::Unknown));
     group.read(|state| {
         assert!(state.members.is_empty(), "uncommitted changes cannot be read");
         assert_eq!(state.meta.cluster.id, "lab", "the committed state stays readable");
     });
     let why = tasks.wait_until_failed().await;
     assert!(why.starts_with("a commit failed"), "{why}");
+    group.stopped().cancelled().await;
     assert_eq!(group.propose(join(2, &group)).await, Err(GroupError::Stopped));
 }
 

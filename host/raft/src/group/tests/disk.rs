@@ -1,4 +1,4 @@
-//! Disks that stop answering.
+//! Disks that stop answering or fail.
 
 use store::Disk;
 use store::lossy::{LossyDisk, Power};
@@ -69,4 +69,15 @@ async fn commands_and_heartbeats_continue_while_a_checkpoint_waits_for_the_disk(
     assert!(matches!((&answer, &read), (Ok(Ok(_)), Ok(_))), "{answer:?}, {read:?}");
     second.wait_for_members(2).await;
     in_time(checkpoint).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_that_the_leader_cannot_store_has_an_unknown_outcome() {
+    let (_network, nodes) = group(3).await;
+    // After a second opening, every operation of the first log fails.
+    let _second_log = store::LogFile::open(&nodes[0].setup.log).unwrap();
+    let answers = in_time(nodes[0].group.propose_many((0..3).map(join).collect())).await;
+    assert_eq!(answers.len(), 3);
+    // The other two supers are a majority, so they can commit the commands without the leader's disk.
+    assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok(_)) | Err(GroupError::Unknown))), "{answers:?}");
 }
