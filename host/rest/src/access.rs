@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use api::key_token::{self, KeyToken};
 use api::problem::{Code, Problem};
-use axum::extract::FromRequestParts;
+use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use config::Role;
@@ -30,6 +30,9 @@ use crate::idempotency::IdempotencyKey;
 use crate::input::ReadLevel;
 pub use admin_token::{AdminAuth, TokenError, generate_token};
 pub use cross_site::reject_cross_site;
+
+/// The routes that report on this process. They never ask the leader, so that operators can watch a group that has none.
+const LOCAL_ROUTES: [&str; 4] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics"];
 
 /// Who may call a route. `openapi.json` has it as `x-right`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,20 +110,24 @@ impl OperatorAuth {
         if let Some(known) = parts.extensions.get::<Self>() {
             return Ok(Some(known.clone()));
         }
-        let operator = Self::by_token(app, &parts.headers).await?;
+        let operator = match Self::by_token(app, &parts.headers, token_level(parts)).await {
+            // The hint for reads names `read=local`, which does not help a change.
+            Err(problem) if problem.code == Code::NoLeader && !parts.method.is_safe() => {
+                Err(Problem::of(Code::NoLeader))
+            }
+            checked => checked,
+        }?;
         if let Some(operator) = &operator {
             parts.extensions.insert(operator.clone());
         }
         Ok(operator)
     }
 
-    pub(crate) async fn by_token(app: &App, headers: &HeaderMap) -> Result<Option<Self>, Problem> {
+    pub(crate) async fn by_token(app: &App, headers: &HeaderMap, level: ReadLevel) -> Result<Option<Self>, Problem> {
         let Some(token) = bearer(headers)?.filter(|token| !token.starts_with(key_token::PREFIX)) else {
             return Ok(None);
         };
-        let digest = Digest::of(token.as_bytes());
-        // A token that another super has just added or revoked must count here too.
-        Self::by_digest(app, digest, ReadLevel::Linearizable).await.map(Some)
+        Self::by_digest(app, Digest::of(token.as_bytes()), level).await.map(Some)
     }
 
     async fn by_digest(app: &App, digest: Digest, level: ReadLevel) -> Result<Self, Problem> {
@@ -191,6 +198,18 @@ impl<S: AsRef<App> + Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Problem> {
         Self::of(app.as_ref(), parts).await
+    }
+}
+
+/// How fresh the state must be against which a request's token is checked: as fresh as the state that it reads.
+fn token_level(parts: &Parts) -> ReadLevel {
+    let asks_for_local = parts.uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "read=local"));
+    let is_local_route =
+        parts.extensions.get::<MatchedPath>().is_some_and(|path| LOCAL_ROUTES.contains(&path.as_str()));
+    if parts.method.is_safe() && (asks_for_local || is_local_route) {
+        ReadLevel::Local
+    } else {
+        ReadLevel::Linearizable
     }
 }
 

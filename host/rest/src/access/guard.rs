@@ -62,7 +62,13 @@ async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Ne
         return Ok(next.run(Request::from_parts(parts, body)).await);
     }
     let operator = require(OperatorAuth::of(app, &mut parts).await?, right)?;
+    let is_read = parts.method.is_safe();
     let response = next.run(Request::from_parts(parts, body)).await;
+    // The state may have advanced since the check, for example on a super that catches up. For a change, `apply` checks
+    // the token again.
+    if let Some(named) = operator.named().filter(|_| is_read) {
+        OperatorAuth::by_digest(app, named.digest, ReadLevel::Local).await?;
+    }
     if response.body().size_hint().exact().is_some() {
         return Ok(response);
     }

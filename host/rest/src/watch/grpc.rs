@@ -2,6 +2,7 @@
 
 use crate::App;
 use crate::access::{OperatorAuth, Right, guard};
+use crate::input::ReadLevel;
 use api::problem::Problem;
 use axum::Router;
 use axum::body::Body;
@@ -96,7 +97,8 @@ impl WatchService {
         if Right::Read.role(self.app.context.public_reads).is_none() {
             return Ok(None);
         }
-        guard::require(OperatorAuth::by_token(&self.app, headers).await?, Right::Read).map(Some)
+        guard::require(OperatorAuth::by_token(&self.app, headers, ReadLevel::Linearizable).await?, Right::Read)
+            .map(Some)
     }
 
     async fn watch(&self, request: Request<pb::WatchRequest>) -> Result<Response<WatchStream>, Status> {

@@ -1,7 +1,5 @@
 //! Named operators. The client creates the token, so this API gets only its digest, and never returns that.
 
-use std::time::Duration;
-
 use api::problem::{Code, Problem};
 use api::request::{AddOperator, Reason};
 use api::view::{Changed, OperatorView, Operators};
@@ -17,19 +15,11 @@ use crate::operate::apply_change;
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// How long the check of a token waits for the leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The operator whose token has this digest, and the cluster's time in ms.
+/// The operator whose token has this digest, and the cluster's time in ms. Fails like a read of this level.
 pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<(NamedOperator, u64)>, Problem> {
-    let group = &app.part.group;
-    let has_leader = group.leadership().borrow().leader.is_some();
-    if level == ReadLevel::Linearizable && has_leader {
-        // Operators must be able to read a super that is cut off. `apply` checks the token of a change again.
-        let _may_fail = tokio::time::timeout(LEADER_TIMEOUT, group.linearizable()).await;
-    }
+    app.await_freshness(level).await?;
     let found = app.peek(move |state| state.operators().find(|other| other.digest == digest).cloned());
-    Ok(found.await?.map(|operator| (operator, group.now_ms())))
+    Ok(found.await?.map(|operator| (operator, app.part.group.now_ms())))
 }
 
 /// Lists the named operators, also those whose tokens have expired.

@@ -1,8 +1,10 @@
-use axum::http::StatusCode;
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use kernel::Digest;
 use serde_json::{Value, json};
 
 use super::pair::{TestSuper, pair, with_timeout};
-use super::rig::{Rig, key};
+use super::rig::{Rig, ask, key};
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 
@@ -123,6 +125,34 @@ async fn a_super_is_added_promoted_and_removed_through_any_super() {
         removed.text
     );
     assert_eq!(first.get(MEMBERS).await.json()["members"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn only_a_local_read_checks_its_token_against_the_last_state() {
+    let [first, second] = pair().await;
+    let body = json!({ "node": second.key.to_string(), "address": second.address });
+    assert_eq!(first.operate("POST", MEMBERS, &body).await.status, StatusCode::CREATED);
+    with_timeout(second.group.wait_until_joined()).await.unwrap();
+    let level = kernel::testing::raise_level(kernel::FeatureLevel::NEWEST, first.group.now_ms());
+    with_timeout(first.group.propose(level)).await.unwrap().unwrap();
+    let dana =
+        json!({ "name": "dana", "role": "auditor", "digest": Digest::of(b"dana").to_string(), "reason": "test" });
+    let added = first.operate("POST", "/v1/operators", &dana).await;
+    assert_eq!(added.status, StatusCode::CREATED, "{}", added.text);
+    let get = |token: &str, path: &str| {
+        let request = Request::get(path).header("authorization", format!("Bearer {token}"));
+        with_timeout(ask(&second.router, request.body(Body::empty()).unwrap()))
+    };
+    assert_eq!(get("dana", "/v1/whoami").await.json()["name"], "dana");
+    with_timeout(first.group.kill()).await;
+
+    // This super cannot know which tokens were added or revoked since it lost the leader.
+    let (known, unknown) = tokio::join!(get("dana", "/v1/whoami"), get("new", "/v1/operators"));
+    assert_eq!([known.code(), unknown.code()], ["no_leader"; 2]);
+    for path in ["/v1/whoami?read=local", "/v1/operators?read=local", "/v1/status", "/metrics"] {
+        assert_eq!(get("dana", path).await.status, StatusCode::OK, "{path}");
+    }
+    assert_eq!(get("new", "/v1/operators?read=local").await.code(), "bad_token");
 }
 
 #[tokio::test]

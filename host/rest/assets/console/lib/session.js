@@ -19,7 +19,7 @@ export const isOwnOnly = (who) => Boolean(who?.key && !who.public);
 export const hasRole = (who, role) => ROLES.indexOf(who?.role) >= ROLES.indexOf(role);
 export const useRole = (role) => hasRole(useStore(session), role);
 
-const identify = async (bearer, options) => (await request("v1/whoami", { ...options, bearer })).json();
+const identify = async (bearer, options) => (await request("v1/whoami?read=local", { ...options, bearer })).json();
 
 /** Reads the session, unless it is fresh or cannot change. */
 export async function checkSession(options) {
