@@ -77,14 +77,15 @@ pub(crate) fn refuse<T>(code: RefusalCode, detail: String) -> Result<T, ChangeEr
 
 impl Group {
     /// Adds a super as a learner, and returns its replica id. It must be running, empty, and name the group's supers in
-    /// its config. A replica with the same key that lost its disk stays until it is removed. A super that runs at
+    /// its config. A replica with the same key that lost its disk stays until the promotion. A super that runs at
     /// another address with its own disk keeps its id and its vote: only its address changes.
     pub fn add(&self, key: NodeId, address: String) -> BoxFuture<'_, Result<u64, ChangeError>> {
         self.change(MembershipChange::Add { key, address }.into())
     }
 
     /// Makes a learner a voter, after it has kept up with the log for an election timeout. The kernel assigns it the
-    /// lowest free seat. For a super that is a voter, this returns its replica id, so a caller can simply retry.
+    /// lowest free seat. Earlier replicas with its key leave the group in the same change. For a super that is a voter,
+    /// this returns its replica id, so a caller can simply retry.
     pub fn promote(&self, key: NodeId) -> BoxFuture<'_, Result<u64, ChangeError>> {
         let newest = self.members().ok().and_then(|members| members.into_iter().rfind(|member| member.key == key));
         self.change(ChangeRequest {
@@ -341,7 +342,7 @@ impl Editor<'_> {
             return refuse(RefusalCode::AlreadyMember, format!("{key} is a voter already"));
         }
         let voters = members.iter().filter(|member| member.voter);
-        // Two replicas with one key share one seat.
+        // A replica takes over the seat of an earlier one with its key.
         let seated: BTreeSet<NodeId> = voters.map(|member| member.key).filter(|seated| *seated != key).collect();
         if seated.len() >= usize::from(SEATS) {
             return refuse(RefusalCode::Full, format!("all {SEATS} seats are taken; remove a voter first"));
@@ -351,9 +352,24 @@ impl Editor<'_> {
         // Which members answer may have changed during the wait.
         let members = self.heard_members().await?;
         let before: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
-        let after: Vec<&Member> = members.iter().filter(|member| member.voter || member.replica == id).collect();
+        let (earlier, others): (Vec<&Member>, Vec<&Member>) =
+            members.iter().partition(|member| member.key == key && member.replica != id);
+        if let Some(Member { replica, address, .. }) = earlier.iter().find(|member| member.reachable == Some(true)) {
+            let detail = format!("{key} also answers as replica {replica} at {address}; stop that super first");
+            return refuse(RefusalCode::AlreadyMember, detail);
+        }
+        let after: Vec<&Member> = others.into_iter().filter(|member| member.voter || member.replica == id).collect();
         check_majority(&before, &after)?;
-        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([id]))).await?;
+        // Replacing the voters removes no learner.
+        let learners: BTreeSet<u64> =
+            earlier.iter().filter(|member| !member.voter).map(|member| member.replica).collect();
+        if !learners.is_empty() {
+            self.change(ChangeMembers::RemoveNodes(learners)).await?;
+        }
+        self.change(ChangeMembers::ReplaceAllVoters(after.iter().map(|member| member.replica).collect())).await?;
+        for member in earlier {
+            self.notify_removed(member);
+        }
         Ok(id)
     }
 

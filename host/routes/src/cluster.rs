@@ -144,14 +144,24 @@ async fn change_group(
     node: NodeId,
     change: ChangeRequest,
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
+    let leaves = change.change == MembershipChange::Remove(app.part.node);
     let replica = match by.key {
         Some(key) => change_once(app, key, &by, change).await?,
         None => change_now(app, &by, change).await?,
     };
-    let members = app.part.group.members().ok();
-    let voters = members.map(|members| members.iter().filter(|member| member.voter).count() as u64);
-    let failure_tolerance = voters.map(|voters| voters.saturating_sub(1) / 2);
+    // A super that does not lead may still have the voters from before the change.
+    let is_current = !leaves && app.await_linearizable().await.is_ok();
+    let members = app.part.group.members().ok().filter(|_| is_current);
+    let failure_tolerance = members.and_then(|members| failure_tolerance(&members));
     Ok(ChangeResponse(status, MemberChanged { node: node.to_string(), replica, failure_tolerance }))
+}
+
+/// How many of the voters that answer can fail while a majority remains; `None` if it is unknown which ones answer.
+fn failure_tolerance(members: &[raft::Member]) -> Option<u64> {
+    let voters = members.iter().filter(|member| member.voter);
+    let answers: Vec<bool> = voters.map(|member| member.reachable).collect::<Option<_>>()?;
+    let answering = answers.iter().filter(|answers| **answers).count();
+    Some(answering.saturating_sub(answers.len() / 2 + 1) as u64)
 }
 
 /// Changes the group, unless a request with the same key has changed it already. Returns the replica number.

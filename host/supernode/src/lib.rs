@@ -45,4 +45,4 @@ pub mod statements;
 pub mod test_cluster;
 
 pub use part::SuperPart;
-pub use start::{CreateApi, SuperOptions, start};
+pub use start::{CreateApi, SuperOptions, empty_super_advice, start};

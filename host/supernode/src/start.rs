@@ -9,6 +9,7 @@ mod replica;
 
 use std::sync::Arc;
 
+pub use addresses::empty_super_advice;
 use cluster_events::publish_cluster_events;
 use finish::Startup;
 use net::announce::{self, AnnouncedNodes};

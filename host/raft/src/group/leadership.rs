@@ -166,7 +166,7 @@ impl Inner {
         }
         let names: BTreeMap<NodeId, String> =
             self.read(|state| state.meta.seats.iter().map(|row| (row.holder.node, row.holder.name.clone())).collect());
-        // A super that lost its disk is listed twice until its older replica is removed.
+        // In a group that an earlier release has changed, a super that lost its disk can have two voting replicas.
         let supers: BTreeMap<NodeId, Super> = voters
             .iter()
             .filter_map(|id| members.get_node(id))

@@ -60,17 +60,17 @@ impl SuperAddresses {
     /// Logs why an empty super creates no cluster, and what to do.
     pub(super) fn log_waiting(&self, config: &Config, node: NodeId) {
         let others = self.others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let address = &self.address;
-        let (add, promote) =
-            (format!("pingward cluster add {node}@{address}"), format!("pingward cluster promote {node}"));
-        tracing::warn!(
-            cluster = config.cluster_id,
-            others,
-            "this super is empty and cluster.supers names others: it waits to be added to their cluster. On one of \
-             them run `{add}` and then `{promote}`. To create a new cluster instead, name only this super in \
-             cluster.supers"
-        );
+        tracing::warn!(cluster = config.cluster_id, others, "{}", empty_super_advice(node, &self.address));
     }
+}
+
+/// What an empty super logs while it waits to be added. The commands also repair a super that has lost its disk.
+pub fn empty_super_advice(node: NodeId, address: &str) -> String {
+    format!(
+        "this super is empty and cluster.supers names others: it waits to be added to their cluster. On one of them \
+         run `pingward cluster add {node}@{address}` and then `pingward cluster promote {node}`. To create a new \
+         cluster instead, name only this super in cluster.supers"
+    )
 }
 
 /// Warns if the config file names no other super although the group has some. Such a config is right only when the

@@ -162,7 +162,10 @@ impl Promote {
 /// A sentence with the number of supers that may fail; empty if the answer does not contain the number.
 fn tolerance(answer: &MemberChanged) -> String {
     match answer.failure_tolerance {
-        Some(0) => "\nthe group does not survive the loss of any super: it needs three voters to survive one".into(),
+        Some(0) => {
+            "\nthe group does not survive the loss of any super: too few voters answer, see `pingward cluster members`"
+                .into()
+        }
         Some(1) => "\nthe group survives the loss of one super".into(),
         Some(count) => format!("\nthe group survives the loss of {count} supers"),
         None => String::new(),

@@ -14,6 +14,7 @@ mod checks;
 mod divergence;
 mod forgeries;
 mod policies;
+mod repair;
 
 /// Supers that were started one after the other and added to the group of the first.
 pub(super) struct TestCluster {

@@ -33,7 +33,7 @@ mod payouts;
 mod problems;
 mod reach;
 mod reads;
-mod rig;
+pub(super) mod rig;
 mod rights;
 mod short_ids;
 mod socket;

@@ -101,12 +101,18 @@ async fn a_super_that_lost_its_disk_returns_as_another_replica() {
     let empty = Node::start(&network, &SuperSetup::new(2), false).await;
     // The empty super does not accept messages for the replica that it was before.
     assert!(tokio::time::timeout(Duration::from_secs(5), empty.group.wait_until_joined()).await.is_err());
+    // It loses its disk once more, as a learner.
+    in_time(nodes[0].group.add(key(2), empty.setup.address())).await.unwrap();
+    empty.kill().await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let empty = Node::start(&network, &SuperSetup::new(2), false).await;
     add_voter(&nodes[0], &empty).await;
     let new = empty.group.replica().unwrap();
     assert!(new > old, "{old} {new}");
-    assert_eq!(in_time(nodes[0].group.remove(key(2))).await.unwrap(), old, "the older one is removed");
     let members = nodes[0].group.members().unwrap();
-    assert_eq!(members.iter().filter(|member| member.voter).count(), 3);
+    let replicas: Vec<_> = members.iter().map(|member| (member.replica, member.voter)).collect();
+    assert_eq!(replicas, [(0, true), (nodes[1].group.replica().unwrap(), true), (new, true)]);
+    nodes.pop().unwrap().kill().await;
     in_time(empty.group.propose(join(1))).await.unwrap().unwrap();
 }
 

@@ -1,0 +1,55 @@
+//! Follows the advice of a super that needs a repair.
+
+use axum::body::Body;
+use axum::http::Request;
+use rest::App;
+use rest::access::AdminAuth;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::tests::rest::rig::ask;
+
+/// Sends the request of a `pingward cluster` command to a super, until a busy machine no longer prevents it.
+async fn run_command(node: &Node, command: &str) -> Value {
+    let (path, body) = match command.split(' ').collect::<Vec<_>>()[..] {
+        ["pingward", "cluster", "add", target] => {
+            let (key, address) = target.split_once('@').unwrap();
+            ("/v1/cluster/members".to_owned(), json!({ "node": key, "address": address }))
+        }
+        ["pingward", "cluster", "promote", key] => (format!("/v1/cluster/members/{key}/promote"), json!({})),
+        _ => panic!("unexpected advice: {command}"),
+    };
+    let router = App::new(node.context(), AdminAuth::with_token("secret")).router();
+    loop {
+        let request = Request::post(&path).header("authorization", "Bearer secret");
+        let answer = ask(&router, request.body(Body::from(body.to_string())).unwrap()).await;
+        if answer.status.is_success() {
+            return answer.json();
+        }
+        assert!(["not_caught_up", "unreachable", "quorum"].contains(&answer.code().as_str()), "{}", answer.text);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_the_advice_for_a_lost_disk_the_group_survives_another_failure() {
+    let mut cluster = TestCluster::of(3, 500).await;
+    cluster.kill(2).await;
+    cluster.supers[2].disks = Disks::memory();
+    cluster.start(2).await;
+    let (leader, _) = cluster.leading().await;
+    alerts::wait_for_alert(cluster.supers[leader].node(), "super_silent").await;
+
+    let lost = &cluster.supers[2];
+    let advice = supernode::empty_super_advice(lost.key.id(), &lost.config.grpc.to_string());
+    let mut tolerances = Vec::new();
+    for command in advice.split('`').skip(1).step_by(2) {
+        let answer = timeout(HANG, run_command(cluster.supers[leader].node(), command)).await.unwrap();
+        tolerances.push(answer["failure_tolerance"].clone());
+    }
+    assert_eq!(tolerances[0], 0, "the lost replica does not answer, and the new one does not vote yet");
+    let members = cluster.leader().await.members().unwrap();
+    assert_eq!(members.iter().map(|member| member.voter).collect::<Vec<_>>(), [true; 3]);
+    cluster.kill(1).await;
+    cluster.rounds(2).await;
+    cluster.stop().await;
+}
