@@ -92,6 +92,8 @@ pub(crate) struct Inner {
     pub(crate) latest_change: Mutex<Option<(MembershipChange, Option<u64>)>>,
     /// Whether the disk of this replica has stopped answering.
     pub(crate) is_disk_stalled: AtomicBool,
+    /// A failure of the disk that openraft does not see. The node stops because of it: see [`Group::wait_until_failed`].
+    pub(crate) disk_failure: SetOnce<String>,
     /// The origin of the latest membership change, until the state contains the change.
     pub(crate) change_origin: Mutex<ChangeOrigin>,
     pub(crate) stopping: CancellationToken,

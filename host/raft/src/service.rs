@@ -17,7 +17,6 @@ use tonic::{Request, Response, Status, Streaming};
 use wire::pb::{self, Route};
 use wire::raft::{MESSAGE_BYTES, SNAPSHOT_BYTES};
 
-use crate::blocking::BlockingMode;
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
 use crate::messages::{self, calls, read_route};
@@ -242,8 +241,7 @@ impl RaftService {
         let Ok(_guard) = self.receiving.try_acquire() else {
             return Err(Status::resource_exhausted("this replica is already receiving a snapshot"));
         };
-        let spool = self.inner.spool_location.create().map_err(|error| Status::internal(error.to_string()))?;
-        receive(self.inner.blocking, &spool, &mut inbound).await?;
+        let spool = receive(&self.inner, &mut inbound).await?;
         let last_applied =
             LastApplied::from_bytes(&head.mark).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (last_log_id, last_membership) =
@@ -360,19 +358,22 @@ impl AppendReader {
     }
 }
 
-async fn receive(
-    blocking: BlockingMode,
-    spool: &Spool,
-    inbound: &mut Streaming<pb::SnapshotPart>,
-) -> Result<(), Status> {
+/// Stores the pieces of a snapshot. A failed write stops this super like any other failed write. Otherwise it would
+/// answer heartbeats and look healthy, while the leader sends the snapshot again and again.
+async fn receive(inner: &Inner, inbound: &mut Streaming<pb::SnapshotPart>) -> Result<Spool, Status> {
+    let fail = |error: std::io::Error| {
+        let why = format!("the leader's snapshot cannot be written: {error}");
+        let _has_failed_before = inner.disk_failure.set(why.clone());
+        Status::internal(why)
+    };
+    let spool = inner.spool_location.create().map_err(fail)?;
     while let Some(part) = inbound.message().await? {
         let piece = messages::read_snapshot_piece(part)?;
         if spool.len() + piece.len() as u64 > SNAPSHOT_BYTES {
             return Err(Status::invalid_argument(format!("the snapshot is longer than {SNAPSHOT_BYTES} bytes")));
         }
         let spool = spool.clone();
-        let written = blocking.run(move || spool.append(&piece)).await;
-        written.map_err(|error| Status::internal(format!("a snapshot cannot be written: {error}")))?;
+        inner.blocking.run(move || spool.append(&piece)).await.map_err(fail)?;
     }
-    Ok(())
+    Ok(spool)
 }

@@ -239,6 +239,7 @@ impl Group {
             change_lock: tokio::sync::Mutex::new(()),
             latest_change: Mutex::default(),
             is_disk_stalled: AtomicBool::new(false),
+            disk_failure: SetOnce::new(),
             change_origin: Mutex::default(),
             stopping: CancellationToken::new(),
             stopped: CancellationToken::new(),

@@ -139,7 +139,11 @@ async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
         damage = disks.wait_for_damage() => tasks.fail(damage.to_string()),
         why = group.wait_until_failed() => {
             let disk = disks.folder.as_deref().map(|folder| format!(" ({})", disk_space::describe(folder)));
-            let failure = format!("a commit failed; restart the node: {why}{}", disk.unwrap_or_default());
+            let failure = format!(
+                "a commit failed: {why}{}; if the disk is full, free some space or lower history.max_bytes; then \
+                 restart the node",
+                disk.unwrap_or_default()
+            );
             tasks.fail(disks.damage().map_or(failure, |damage| damage.to_string()));
         }
         () = drained.cancelled() => tokio::select! {

@@ -58,7 +58,12 @@ impl Group {
                     if let Err(error) = state {
                         return error_chain(&error);
                     }
-                    if metrics.changed().await.is_err()
+                    let changed = tokio::select! {
+                        biased;
+                        why = inner.disk_failure.wait() => return why.clone(),
+                        changed = metrics.changed() => changed,
+                    };
+                    if changed.is_err()
                         && !inner.stopping.is_cancelled()
                         && core.introducer.progress.exclusion().is_none()
                     {

@@ -81,3 +81,21 @@ async fn a_command_that_the_leader_cannot_store_has_an_unknown_outcome() {
     // The other two supers are a majority, so they can commit the commands without the leader's disk.
     assert!(answers.iter().all(|answer| matches!(answer, Ok(Ok(_)) | Err(GroupError::Unknown))), "{answers:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_super_that_cannot_store_a_snapshot_fails() {
+    let network = Arc::new(TestNetwork::default());
+    let short_log =
+        LogRetention { snapshot_entries: 40, kept_entries: 10, purged_entries: 1, ..LogRetention::default() };
+    let first =
+        Node::start_with(&network, &SuperSetup::new(0), true, |options| options.log_retention = short_log).await;
+    for n in 0..300 {
+        in_time(first.group.propose(join(n))).await.unwrap().unwrap();
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let missing = store::SpoolLocation::folder(folder.path().join("missing"));
+    let late = Node::start_with(&network, &SuperSetup::new(1), false, |options| options.spool_location = missing).await;
+    in_time(first.group.add(key(1), late.setup.address())).await.unwrap();
+    let why = in_time(late.group.wait_until_failed()).await;
+    assert!(why.starts_with("the leader's snapshot cannot be written: No such file"), "{why}");
+}
