@@ -173,6 +173,7 @@ impl Alerts {
             diverged: self.diverged.get(),
             is_disputed: self.group.is_disputed(),
             has_wrong_state: self.group.divergence().is_some(),
+            exclusion: self.group.exclusion().map(|why| why.to_string()),
             expiring_certificate: self.certificate.as_ref().and_then(expiry::certificate_alert),
             members,
             ..health

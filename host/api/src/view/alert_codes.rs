@@ -45,6 +45,8 @@ macro_rules! alert_codes {
 
 alert_codes! {
     SuperSilent = "super_silent", Cluster;
+    SuperBehind = "super_behind", Cluster;
+    SuperExcluded = "super_excluded", EachSuper;
     NoMajority = "no_majority", EachSuper;
     NoRounds = "no_rounds", EachSuper;
     StateDiverged = "state_diverged", Cluster;

@@ -18,6 +18,8 @@ use crate::policy_manager::Waiting;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
+/// Number of log entries that a voter may lack before this is a problem. The rule `PingwardSuperBehind` has the same limit.
+const MAX_LAG: u64 = 1_000;
 
 /// The cluster's condition at one moment, as one super knows it.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +67,8 @@ pub struct Health {
     pub is_disputed: bool,
     /// Whether this super is excluded, because its state differs from that of the majority.
     pub has_wrong_state: bool,
+    /// Why this super is excluded from its group, with the cure.
+    pub exclusion: Option<String>,
     /// The number of members that find no place, and the alert about them.
     pub refused_members: Option<(usize, Alert)>,
     pub checks: CheckHealth,
@@ -96,12 +100,32 @@ impl Health {
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
             let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
             let hint = format!(
-                "start it again; if it is lost permanently, `pingward cluster remove {name}`. `pingward cluster members` \
-                 shows all"
+                "start it again; if it runs, its log says how to repair it; if it is lost permanently, `pingward cluster \
+                 remove {name}`. `pingward cluster members` shows all"
             );
             let alert =
                 AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
             all.push(alert.about(member.replica));
+        }
+        for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
+            // The leader reports an unknown lag as the largest number.
+            if member.lag.is_some_and(|lag| lag > MAX_LAG && lag != u64::MAX) {
+                let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
+                let alert = AlertCode::SuperBehind.alert(
+                    format!(
+                        "the super {name} at {} answers, but lacks more than {MAX_LAG} log entries",
+                        member.address
+                    ),
+                    "check its log, its disk and its network; `pingward cluster members` shows whether it catches up",
+                );
+                all.push(alert.about(member.replica));
+            }
+        }
+        // A wrong state has its own alert.
+        if let Some(why) = self.exclusion.as_ref().filter(|_| !self.has_wrong_state) {
+            all.push(
+                AlertCode::SuperExcluded.alert("this super is excluded from its group, and takes no part in it", why),
+            );
         }
         if let Some(lost) = self.lost_majority() {
             all.push(AlertCode::NoMajority.alert(
@@ -254,6 +278,28 @@ mod tests {
             Health { held_slots: vec![Slot::Ban], stuck_batches: vec![7], clock_off_ms: Some(-90_000), ..healthy() };
         assert_eq!(codes(&held), ["batch_stuck", "clock_off", "moves_held"]);
         assert!(held.alerts()[1].summary.contains("1 min 30 s behind"), "{:?}", held.alerts());
+    }
+
+    #[test]
+    fn a_voter_that_answers_but_stays_behind_causes_an_alert() {
+        let codes_with = |voter, reachable, lag| {
+            let mut health = healthy();
+            health.members[2] = Member { voter, lag: Some(lag), ..member(3, Some(reachable)) };
+            codes(&health)
+        };
+        assert_eq!(codes_with(true, true, MAX_LAG + 1), ["super_behind"]);
+        assert_eq!(codes_with(true, false, MAX_LAG + 1), ["super_silent"]);
+        for (voter, lag) in [(true, MAX_LAG), (true, u64::MAX), (false, MAX_LAG + 1)] {
+            assert_eq!(codes_with(voter, true, lag), [""; 0], "{voter} {lag}");
+        }
+    }
+
+    #[test]
+    fn an_excluded_super_has_one_alert() {
+        let excluded = Health { exclusion: Some("empty its data_dir".into()), ..Health::default() };
+        assert_eq!(codes(&excluded), ["super_excluded"]);
+        assert_eq!(excluded.alerts()[0].hint, "empty its data_dir");
+        assert_eq!(codes(&Health { has_wrong_state: true, ..excluded }), ["state_diverged"]);
     }
 
     #[test]
