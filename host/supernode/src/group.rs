@@ -65,7 +65,8 @@ impl Disks {
         Store::open(&self.state, history_max_bytes)
     }
 
-    fn damage(&self) -> Option<Damage> {
+    /// The damage that was found in the state or the log since they were opened.
+    pub(crate) fn damage(&self) -> Option<Damage> {
         self.state.damage().or_else(|| self.log.damage())
     }
 

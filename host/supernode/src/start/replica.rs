@@ -34,12 +34,19 @@ pub(super) struct Replica {
 impl Replica {
     /// `disks` replace the configured storage.
     pub async fn open(base: &Base, disks: Option<Disks>, grpc: SocketAddr) -> anyhow::Result<Self> {
-        let (config, node) = (&base.config, base.key.id());
+        let config = &base.config;
         let in_memory = config.storage == Storage::Memory && disks.is_none();
         let disks = disks.unwrap_or_else(|| match config.storage {
             Storage::Disk => Disks::folder(&config.data_dir),
             Storage::Memory => Disks::memory(),
         });
+        let opened = Self::open_disks(base, disks.clone(), in_memory, grpc).await;
+        // After the background verification has found damage, every operation fails without naming the cause.
+        opened.map_err(|error| disks.damage().map_or(error, |damage| StoreError::from(damage).into()))
+    }
+
+    async fn open_disks(base: &Base, disks: Disks, in_memory: bool, grpc: SocketAddr) -> anyhow::Result<Self> {
+        let (config, node) = (&base.config, base.key.id());
         base.startup_router.set_waiting_for("the super is verifying its state and history");
         let store = open_store(disks.clone(), config).await?;
         let is_empty = store.cluster()?.id.is_empty();
