@@ -65,6 +65,11 @@ impl Disks {
         Store::open(&self.state, history_max_bytes)
     }
 
+    /// The folder of the files; `None` in memory.
+    pub(crate) fn data_folder(&self) -> Option<&Path> {
+        self.folder.as_deref()
+    }
+
     /// The damage that was found in the state or the log since they were opened.
     pub(crate) fn damage(&self) -> Option<Damage> {
         self.state.damage().or_else(|| self.log.damage())

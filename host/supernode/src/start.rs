@@ -6,6 +6,7 @@ mod cluster_events;
 mod finish;
 mod network;
 mod replica;
+mod reserve;
 
 use std::sync::Arc;
 

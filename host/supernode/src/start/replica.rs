@@ -11,6 +11,7 @@ use server::Base;
 use store::{StatementLimits, Store, StoreError};
 
 use super::addresses::{ClusterMarker, SuperAddresses};
+use super::reserve::with_reserved_space;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::metrics::SuperMetrics;
 
@@ -85,7 +86,14 @@ impl Replica {
 async fn open_store(disks: Disks, config: &Config) -> anyhow::Result<Arc<Store>> {
     let limits =
         (config.history_max_bytes, StatementLimits { days: config.statement_days, max_bytes: config.statement_bytes });
-    let opened = tokio::task::spawn_blocking(move || open_and_shrink(&disks, limits)).await?;
+    let opened = tokio::task::spawn_blocking(move || {
+        let open = || open_and_shrink(&disks, limits);
+        match disks.data_folder() {
+            Some(folder) => with_reserved_space(folder, open),
+            None => open(),
+        }
+    });
+    let opened = opened.await?;
     Ok(Arc::new(opened.map_err(|error| disk_space::explain(error, &config.data_dir))?))
 }
 
