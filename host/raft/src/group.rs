@@ -129,10 +129,15 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// The timing for a heartbeat interval. The interval must be longer than a round trip between two supers: a
-    /// heartbeat counts as answered only if the answer arrives before the next heartbeat is due.
+    /// The timing for a heartbeat interval. The interval must be longer than a round trip between two supers: the
+    /// next heartbeat waits for the answer to the previous one.
     pub fn from_heartbeat(heartbeat: Duration) -> Self {
         Self { heartbeat, election_min: heartbeat * 6, election_max: heartbeat * 12 }
+    }
+
+    /// How long a leader accepts commands after it has sent a heartbeat that a majority answered.
+    pub(crate) fn lease(self) -> Duration {
+        self.election_max / 2
     }
 }
 

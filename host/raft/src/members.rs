@@ -1,8 +1,8 @@
 //! Changes the membership of the group.
 //!
 //! A super is added as a learner, and promoted to a voter after it has kept up with the log for an election timeout. A
-//! change of the voters goes through a joint membership, and only one change runs at a time. A change that would leave
-//! the group without a reachable majority is rejected.
+//! replacement of a voter goes through a joint membership, and only one change runs at a time. A change that would
+//! leave the group without a reachable majority is rejected.
 //!
 //! Invariant: a replica's id is never used twice. It is the log index of an entry that a majority has, and a super that
 //! returns with an empty disk gets a new id.
@@ -487,6 +487,10 @@ fn write_result(written: WriteResult) -> Result<ClientWriteResponse<Types>, Chan
         Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)))) => {
             refuse(RefusalCode::Busy, "another change of the group is not finished; retry later".into())
         }
+        // A new leader must first commit an entry of its own term. The caller retries.
+        Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::UncommittedLeaderLog(_),
+        ))) => Err(GroupError::NoLeader.into()),
         Err(RaftError::APIError(error)) => refuse(RefusalCode::Refused, error.to_string()),
         Err(RaftError::Fatal(_)) => Err(GroupError::Stopped.into()),
     }

@@ -359,7 +359,7 @@ fn config(timing: Timing, log_retention: LogRetention) -> Result<Arc<Config>, St
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     // The election timeout has two parts. openraft first waits until the leader's lease expires, which takes
     // `election_timeout_max`. Only then does the randomly drawn timeout start.
-    let lease = timing.election_max / 2;
+    let lease = timing.lease();
     // openraft also uses this part as the time limit for a vote. The voter has to write to its disk within it.
     let random_part = lease * 2 / 3;
     let config = Config {

@@ -93,6 +93,9 @@ pub fn membership(from: &RaftMembership) -> Membership {
 /// A set of voters is empty, or a voter is missing from `replicas`.
 pub fn raft_membership(from: Membership) -> Result<RaftMembership, BadMembership> {
     let voters: Vec<BTreeSet<u64>> = from.voters.into_iter().map(|set| set.into_iter().collect()).collect();
+    if voters.iter().any(BTreeSet::is_empty) {
+        return Err(BadMembership("a set of voters is empty".into()));
+    }
     let replicas: BTreeMap<u64, Replica> = from.replicas.into_iter().collect();
     RaftMembership::new(voters, replicas).map_err(|error| BadMembership(error.to_string()))
 }

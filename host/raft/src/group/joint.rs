@@ -1,8 +1,8 @@
 //! Finishes a membership change that an earlier leader left unfinished.
 //!
-//! A change of the voters has two steps. Between them both the old and the new voters need a majority. Example: a
-//! change from two to three voters stops after the first step. The group then still needs both of the old voters,
-//! although three voters could normally lose one.
+//! The replacement of a voter has two steps. Between them both the old and the new voters need a majority. Example: one
+//! of three voters has lost its disk, and its replacement stops after the first step. The group then still needs both of
+//! the other voters, although three voters could normally lose one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Transfers leadership when no majority answers this leader in time.
 //!
-//! openraft counts a heartbeat as answered only if the answer arrives before the next heartbeat is due. On a slower
-//! connection the leader accepts no commands. The others still receive its heartbeats and never elect another leader,
+//! A leader's lease begins when it sends a heartbeat. If the answers arrive only after the lease has ended,
+//! the leader accepts no commands. The others still receive its heartbeats and never elect another leader,
 //! so the group would stall for as long as the connection is slow.
 
 use std::sync::Arc;
@@ -23,23 +23,26 @@ impl Inner {
         let run = async {
             let Some(core) = inner.running().await else { return };
             let election_timeout = inner.timing.election_max;
-            let (mut leading_since, mut last_target) = (None, None);
+            let (mut answered_at, mut last_target) = (None, None);
             loop {
                 sleep(election_timeout).await;
                 let metrics = core.raft.metrics().borrow_watched().clone();
                 if !metrics.state.is_leader() {
-                    leading_since = None;
+                    answered_at = None;
                     continue;
                 }
-                // A majority answered this leader when it was elected, so the time counts from there.
-                let (vote, since) = *leading_since.get_or_insert_with(|| (metrics.vote, Instant::now()));
+                // A majority answered this leader when it was elected, so the time counts from there or from its last lease.
+                let (vote, since) = *answered_at.get_or_insert_with(|| (metrics.vote, Instant::now()));
                 if vote != metrics.vote {
-                    leading_since = Some((metrics.vote, Instant::now()));
+                    answered_at = Some((metrics.vote, Instant::now()));
                     continue;
                 }
                 let answer_timeout = election_timeout * ELECTION_TIMEOUTS;
-                let is_answered = metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() < answer_timeout);
-                if is_answered || since.elapsed() < answer_timeout {
+                if metrics.last_quorum_acked.is_some_and(|acked| acked.elapsed() < inner.timing.lease()) {
+                    answered_at = Some((vote, Instant::now()));
+                    continue;
+                }
+                if since.elapsed() < answer_timeout {
                     continue;
                 }
                 last_target = voter_with_longest_log(core, &metrics, last_target);
@@ -52,7 +55,7 @@ impl Inner {
                 if core.raft.trigger().transfer_leader(to).await.is_err() {
                     return;
                 }
-                leading_since = None;
+                answered_at = None;
                 sleep(answer_timeout).await;
             }
         };

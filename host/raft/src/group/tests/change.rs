@@ -298,10 +298,13 @@ async fn a_leader_that_left_the_group_stops_proposing() {
 
 #[tokio::test(start_paused = true)]
 async fn the_next_leader_finishes_an_unfinished_change() {
-    let (network, mut nodes) = group(3).await;
-    let fourth = Node::start(&network, &SuperSetup::new(3), false).await;
-    in_time(nodes[0].group.add(key(3), fourth.setup.address())).await.unwrap();
-    in_time(fourth.group.wait_until_joined()).await.unwrap();
+    // Only a replacement has two steps. Five voters have a majority without the lost one and the leader.
+    let (network, mut nodes) = group(5).await;
+    nodes.pop().unwrap().kill().await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let empty = Node::start(&network, &SuperSetup::new(4), false).await;
+    in_time(nodes[0].group.add(key(4), empty.setup.address())).await.unwrap();
+    in_time(empty.group.wait_until_joined()).await.unwrap();
     let steps = |node: &Node| {
         let core = node.group.inner.core().unwrap();
         let members = Arc::clone(&core.raft.server_metrics().borrow_watched().membership_config);
@@ -315,22 +318,24 @@ async fn the_next_leader_finishes_an_unfinished_change() {
         }
     };
     tokio::select! {
-        () = promote(&nodes[0], key(3)) => panic!("the state between the steps was not seen"),
+        () = promote(&nodes[0], key(4)) => panic!("the state between the steps was not seen"),
         () = in_time(between) => nodes[0].isolate(),
     }
-    nodes.push(fourth);
+    nodes.push(empty);
     let old_leader = nodes.remove(0);
     let at = leader(&nodes).await;
     let mut metrics = nodes[at].group.inner.core().unwrap().raft.server_metrics();
     in_time(async {
-        while steps(&nodes[at]) != (1, 4) {
+        while steps(&nodes[at]) != (1, 5) {
             metrics.changed().await.unwrap();
         }
     })
     .await;
+    assert_eq!(nodes[at].group.inner.core().unwrap().members().nodes().count(), 5, "the lost replica has left");
+    let changed = kernel::LogIndex(nodes[at].group.inner.core().unwrap().members().log_id().as_ref().unwrap().index);
     let mut applied = nodes[at].group.applied();
     in_time(async {
-        while nodes[at].group.read(|state| state.meta.seats.len()) != 4 {
+        while nodes[at].group.read(|state| state.meta.membership_index) < changed {
             applied.changed().await.unwrap();
         }
     })

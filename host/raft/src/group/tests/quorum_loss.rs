@@ -7,9 +7,9 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
     let (network, nodes) = group(3).await;
     let slow = leader(&nodes).await;
     let term = nodes[slow].group.leadership().borrow().term;
-    // The delay is longer than the heartbeat interval and shorter than any election timeout. Without a transfer, the
+    // The round trip is longer than the lease and shorter than any election timeout. Without a transfer, the
     // others would follow this leader for ever.
-    network.set_delay(nodes[slow].key(), Duration::from_millis(100));
+    network.set_delay(nodes[slow].key(), Duration::from_millis(170));
     let other = (slow + 1) % 3;
     let mut leadership = nodes[other].group.leadership();
     let next = in_time(leadership.wait_for(|now| now.term > term && now.leader.is_some())).await.unwrap().leader;
