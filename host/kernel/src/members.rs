@@ -375,8 +375,8 @@ pub enum HelloRejection {
     WrongCluster {
         /// The name of this cluster.
         ours: String,
-        /// If the hello names an earlier incarnation of this cluster: all earlier ones, latest last; otherwise empty. A
-        /// node that belongs to one of them may follow the cluster into this incarnation.
+        /// If the hello names another incarnation with this cluster's id: all earlier ones, latest last; otherwise empty.
+        /// A node that belongs to one of them, or descends from one, may follow the cluster into this incarnation.
         ancestors: Vec<Genesis>,
     },
     /// The node's protocol version is not accepted.

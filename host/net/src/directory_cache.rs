@@ -178,24 +178,30 @@ impl DirectoryCache {
         if self.known().is_removed(signer) {
             return Err(DirectoryError::RemovedSigner(signer));
         }
+        let malformed = |error: &dyn std::fmt::Display| DirectoryError::Malformed(error.to_string());
+        let presented: ClusterId = directory.cluster.parse().map_err(|error| malformed(&error))?;
+        let ancestors: Vec<Genesis> =
+            directory.ancestors.iter().filter_map(|ancestor| parse_genesis(ancestor)).collect();
+        let may_follow = self.known().may_follow(&presented, &ancestors);
         // A bootstrap node may have no stored cluster. Its incarnation is then that of its directory.
-        let is_restored = directory.is_restored_from(cluster)
+        let is_restored = may_follow
             || self.known().cluster().is_none()
                 && before.as_ref().is_some_and(|before| directory.is_restored_from(&before.cluster));
         if is_restored {
             directory.check_trust(signer, restore_signers, &directory.cluster, self.platform().time_ms())?;
-            self.follow_restored(&directory)?;
+            self.known().follow_restored(&presented, &ancestors).map_err(|error| malformed(&error))?;
         } else if before.as_ref().is_some_and(|before| before.is_restored_from(&directory.cluster)) {
             // The sender belongs to an earlier incarnation that still runs.
             return Err(DirectoryError::OtherCluster { found: directory.cluster, expected: cluster.to_owned() });
         }
-        let cluster = if directory.is_restored_from(cluster) { directory.cluster.as_str() } else { cluster };
+        let cluster = if may_follow { directory.cluster.as_str() } else { cluster };
         let mut trusted = self.known().listed_keys();
         trusted.insert(sender);
         if before.is_none() || is_restored {
             trusted.extend(directory.super_keys());
         }
         directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
+        self.known().learn_ancestors(&presented, &ancestors);
         let directory = Arc::new(directory);
         if before.is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster) {
             // The node already has a newer directory, so there is nothing to update.
@@ -215,15 +221,6 @@ impl DirectoryCache {
         self.inner.envelope.send_replace(envelope);
         self.inner.current.send_replace(Some(Arc::clone(&directory)));
         Ok(directory)
-    }
-
-    /// Switches this node to the restored cluster.
-    fn follow_restored(&self, directory: &Directory) -> Result<(), DirectoryError> {
-        let malformed = |error: &dyn std::fmt::Display| DirectoryError::Malformed(error.to_string());
-        let restored: ClusterId = directory.cluster.parse().map_err(|error| malformed(&error))?;
-        let ancestors: Vec<Genesis> =
-            directory.ancestors.iter().filter_map(|ancestor| parse_genesis(ancestor)).collect();
-        self.inner.dialer.known.follow_restored(&restored, &ancestors).map(drop).map_err(|error| malformed(&error))
     }
 
     /// Asks the bootstrap nodes until one sends a valid directory.
@@ -339,6 +336,7 @@ mod tests {
         let known = KnownPeers::in_memory();
         known.pin_cluster(&cluster(1)).unwrap();
         let (cache, ours) = (cache(&known), cluster(1).to_string());
+        cache.accept(signed(1, &[]), key().id(), &ours, &BTreeSet::new()).unwrap();
         let stranger = cache.accept(signed(2, &[1]), key().id(), &ours, &BTreeSet::new());
         assert!(matches!(stranger, Err(DirectoryError::UnknownSigner(_))), "{stranger:?}");
         let other = cache.accept(signed(2, &[3]), key().id(), &ours, &[key().id()].into());
@@ -347,6 +345,8 @@ mod tests {
         cache.accept(signed(2, &[1]), key().id(), &ours, &[key().id()].into()).unwrap();
         assert_eq!(known.cluster(), Some(cluster(2)));
         assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
+        cache.accept(signed(4, &[1]), key().id(), &cluster(2).to_string(), &[key().id()].into()).unwrap();
+        assert_eq!(known.cluster(), Some(cluster(4)), "the same backup was restored again");
     }
 
     #[test]

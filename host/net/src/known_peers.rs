@@ -2,10 +2,10 @@
 //! their URLs, the timing of rounds, and its retirement. The file `data_dir/known.json` preserves them between
 //! starts.
 //!
-//! Invariant: no message from an unknown node replaces a stored value. A pinned key changes only when the operator edits
-//! the file. The cluster changes only to an incarnation that was restored from its backup, and only if one of
-//! [`KnownPeers::restore_signers`] announces it.
+//! Invariant: no message from an unknown node replaces a stored value. The cluster changes only to a restored
+//! incarnation that one of [`KnownPeers::restore_signers`] announces, or when the owner joins with a new token.
 
+mod incarnations;
 mod supers;
 mod urls;
 
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::PeerAddress;
-use kernel::{ClusterId, Genesis, NodeId, ParseIdError};
+use kernel::{ClusterId, NodeId, ParseIdError};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use supers::StoredSupers;
@@ -46,6 +46,12 @@ struct KnownData {
     /// The cluster, as `id#genesis`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
+    /// The incarnations that this node has left, and their ancestors, as `id#genesis`, the latest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier: Vec<String>,
+    /// Whether `earlier` has the ancestors of `cluster`. A restore and a directory name them, but a welcome does not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    knows_ancestors: bool,
     /// The key of each address, by `host:port`.
     #[serde(default)]
     keys: BTreeMap<String, String>,
@@ -99,8 +105,9 @@ impl KnownData {
         if let Some(cluster) = &data.cluster {
             cluster.parse::<ClusterId>().map_err(InvalidFile::Cluster)?;
         }
-        // An owner removes `cluster` to join another one, which has other supers.
+        // Without `cluster`, the node may join another one, which has other supers.
         if data.cluster.is_none() {
+            (data.earlier, data.knows_ancestors) = (Vec::new(), false);
             data.supers = None;
             data.urls.clear();
         }
@@ -114,7 +121,7 @@ pub enum KnownPeersError {
     /// The node at an address has another key than before.
     #[error(
         "{address} has the key {presented}, but {remembered} was seen there before; if that super really has a new \
-         key, remove its line from {file} and restart"
+         key, write it into cluster.supers as {presented}@{address} and restart"
     )]
     OtherKey {
         /// The address, as `host:port`.
@@ -123,21 +130,17 @@ pub enum KnownPeersError {
         presented: NodeId,
         /// The stored key.
         remembered: NodeId,
-        /// The file that stores it.
-        file: String,
     },
     /// Another cluster, or another incarnation of the same one.
     #[error(
         "this node belongs to cluster {remembered}, but the super belongs to {reported}; if the cluster \
-         was created again on purpose, remove `cluster` from {file} and restart"
+         was created again on purpose, stop this node and run `pingward join` with a new token"
     )]
     OtherCluster {
         /// The cluster that the super belongs to.
         reported: ClusterId,
         /// The stored cluster.
         remembered: ClusterId,
-        /// The file that stores it.
-        file: String,
     },
     /// An I/O error.
     #[error("cannot read or write {path}")]
@@ -227,25 +230,6 @@ impl KnownPeers {
         self.remember(|data| data.retired.replace(node.to_string()) != Some(node.to_string()));
     }
 
-    /// Switches to a cluster incarnation that was restored from a backup. `ancestors` are its earlier incarnations, as
-    /// sent by one of [`Self::restore_signers`]. The node switches only if its own incarnation is one of them. Returns whether
-    /// the node then belongs to the restored incarnation.
-    pub fn follow_restored(&self, restored: &ClusterId, ancestors: &[Genesis]) -> Result<bool, KnownPeersError> {
-        let Some(from) = self.cluster() else { return Ok(false) };
-        if from == *restored {
-            return Ok(true);
-        }
-        if from.id != restored.id || !ancestors.contains(&from.genesis) {
-            return Ok(false);
-        }
-        self.change(|data| data.cluster = Some(restored.to_string()))?;
-        tracing::info!(%from, to = %restored, "the cluster was restored from a backup; restarting to join it");
-        if let Some(restart) = &self.restart {
-            restart.cancel();
-        }
-        Ok(true)
-    }
-
     /// The cluster's time, which is not stored between starts.
     pub const fn time(&self) -> &ClusterTime {
         &self.time
@@ -268,9 +252,7 @@ impl KnownPeers {
     pub fn pin_key(&self, address: &str, presented: NodeId) -> Result<(), KnownPeersError> {
         match self.key(address) {
             Some(remembered) if remembered == presented => Ok(()),
-            Some(remembered) => {
-                Err(KnownPeersError::OtherKey { address: address.to_owned(), presented, remembered, file: self.file() })
-            }
+            Some(remembered) => Err(KnownPeersError::OtherKey { address: address.to_owned(), presented, remembered }),
             None => self.change(|data| {
                 data.keys.insert(address.to_owned(), presented.to_string());
             }),
@@ -284,16 +266,9 @@ impl KnownPeers {
     pub fn pin_cluster(&self, reported: &ClusterId) -> Result<(), KnownPeersError> {
         match self.cluster() {
             Some(remembered) if remembered == *reported => Ok(()),
-            Some(remembered) => {
-                Err(KnownPeersError::OtherCluster { reported: reported.clone(), remembered, file: self.file() })
-            }
+            Some(remembered) => Err(KnownPeersError::OtherCluster { reported: reported.clone(), remembered }),
             None => self.change(|data| data.cluster = Some(reported.to_string())),
         }
-    }
-
-    /// The path of the file, or `memory`, for messages.
-    pub fn file(&self) -> String {
-        self.path.as_ref().map_or_else(|| "memory".to_owned(), |path| path.display().to_string())
     }
 
     fn lock(&self) -> MutexGuard<'_, KnownData> {
@@ -361,7 +336,7 @@ mod tests {
         let known = KnownPeers::open(dir.path()).unwrap();
         known.pin_key("a:1", id(1)).unwrap();
         let error = known.pin_key("a:1", id(2)).unwrap_err().to_string();
-        assert!(error.contains("remove its line from") && error.contains("known.json"), "{error}");
+        assert!(error.contains(&format!("cluster.supers as {}@a:1", id(2))), "{error}");
         let error = known.pin_cluster(&other).unwrap_err().to_string();
         assert!(error.contains(&lab.to_string()) && error.contains(&other.to_string()), "{error}");
         assert_eq!((known.key("a:1"), known.cluster()), (Some(id(1)), Some(lab)));
@@ -378,27 +353,6 @@ mod tests {
             known.pin_key("a:1", id(1)).unwrap();
             assert_eq!(KnownPeers::open(dir.path()).unwrap().key("a:1"), Some(id(1)));
         }
-    }
-
-    #[test]
-    fn a_node_follows_only_restored_incarnations_of_its_own_cluster() {
-        let of = |id: &str, genesis| ClusterId { id: id.into(), genesis: Genesis([genesis; 16]) };
-        let dir = tempfile::tempdir().unwrap();
-        let restart = CancellationToken::new();
-        let known = KnownPeers::open(dir.path()).unwrap().with_restart(Some(restart.clone()));
-        let ancestors = [Genesis([1; 16]), Genesis([2; 16])];
-        assert!(!known.follow_restored(&of("lab", 3), &ancestors).unwrap(), "the node belongs to no cluster yet");
-        known.pin_cluster(&of("lab", 2)).unwrap();
-        assert!(!known.follow_restored(&of("other", 3), &ancestors).unwrap());
-        assert!(!known.follow_restored(&of("lab", 4), &[Genesis([1; 16])]).unwrap());
-        assert!(!known.is_restarting());
-        assert!(known.follow_restored(&of("lab", 3), &ancestors).unwrap());
-        assert!(known.is_restarting() && restart.is_cancelled());
-        assert!(
-            !known.follow_restored(&of("lab", 2), &[Genesis([1; 16])]).unwrap(),
-            "a node never returns to an old incarnation"
-        );
-        assert_eq!(KnownPeers::open(dir.path()).unwrap().cluster(), Some(of("lab", 3)));
     }
 
     #[test]

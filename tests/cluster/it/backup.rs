@@ -220,3 +220,38 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     site.run_ok(&["payout", "close", "april", "--yes"]);
     assert_eq!(json(&site, &["audit"])["result"], "confirmed");
 }
+
+#[test]
+fn nodes_follow_repeated_restores_and_a_token_leads_them_to_a_new_super() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, mut process) = start_super(folder.path(), "");
+    let follower = Site::of_follower(folder.path(), "follower-1", &site);
+    let validator = Site::of_validator(folder.path(), "validator-1", &site);
+    let (node, signer) = (follower.start(), validator.start());
+    site.add_validator(&validator);
+    signer.wait_for_line("its connection", |line| line.contains("connected to a super"));
+    wait_until_paid_again(&site.api, "follower-1");
+    site.run_ok(&["cluster", "backup", "lab.backup"]);
+    let first_token = site.run_ok(&["token", "create", "follower"]);
+    for _ in 0..2 {
+        process.stop();
+        std::fs::remove_dir_all(site.folder.join("data")).unwrap();
+        let restored = json(&site, &["cluster", "restore", "lab.backup"]);
+        let cluster = restored["cluster"].as_str().unwrap();
+        process = site.start();
+        node.wait_for_line("that it is attached", |line| line.contains("attached;") && line.contains(cluster));
+        signer.wait_for_line("its restart", |line| line.contains("starting validator") && line.contains(cluster));
+    }
+
+    // The follower knows neither the key nor the address of this super.
+    node.stop();
+    process.stop();
+    let other = Site::of_super(folder.path(), "super-2", 500, "");
+    let restored = json(&other, &["cluster", "restore", site.folder.join("lab.backup").to_str().unwrap()]);
+    let _other = other.start();
+    for token in [other.run_ok(&["token", "create", "follower"]), first_token] {
+        follower.run_ok(&["join", token.trim(), "--dir", ".", "--no-run"]);
+    }
+    let (node, cluster) = (follower.start(), restored["cluster"].as_str().unwrap());
+    node.wait_for_line("that it is attached", |line| line.contains("attached;") && line.contains(cluster));
+}

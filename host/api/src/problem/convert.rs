@@ -210,7 +210,7 @@ impl From<&HelloRejection> for Problem {
         match refusal {
             HelloRejection::WrongCluster { ours, .. } => {
                 Self::new(Code::WrongCluster, format!("the super belongs to {ours}"))
-                    .hint("correct cluster.id; if the cluster was created again, remove data_dir/known.json")
+                    .hint("correct cluster.id; if the cluster was created again, run `pingward join` with a new token")
             }
             HelloRejection::Outdated { accept } => {
                 Self::new(Code::Outdated, format!("accepted protocol versions: {accept}"))

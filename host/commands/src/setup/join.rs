@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use api::notify::node_page;
 use api::text::format_utc;
 use clap::Args;
-use config::{self, Config, Role};
+use config::{self, Config, PeerAddress, Role};
 use follower::role::messages::explain_admission;
 use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
@@ -73,7 +73,11 @@ impl Join {
         let config = match self.read_token() {
             Ok(token) => {
                 program.require_role(token.role)?;
-                if file.exists() { continue_node(&file, &token)? } else { block_on(create_node(self.node, &token))? }
+                if file.exists() {
+                    block_on(continue_node(&file, &token))?
+                } else {
+                    block_on(create_node(self.node, &token))?
+                }
             }
             Err(failure) => {
                 let config = continue_without_token(&file, failure)?;
@@ -217,8 +221,8 @@ async fn check_permit(
     })
 }
 
-/// Gives the token to a node that exists. This needs no super, so that the node also starts while they are down.
-fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
+/// Gives the token to a node that exists. This also succeeds while the supers are down, so that the node starts.
+async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
     let config = config::load(file, &config::environment())?;
     let mismatch = |message: String| {
         Err(Failure::new(message, "name another folder with --dir DIR").at(file.display().to_string()))
@@ -236,18 +240,25 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
     let keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
     if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
+        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         if has_joined {
-            note(
-                "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
-            );
+            if !change_cluster(&config, token).await? {
+                note(
+                    "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
+                );
+            } else if !token.secret.is_empty() {
+                note(&format!(
+                    "note: to use the token's secret, write supers = {supers:?} in [cluster], and join again"
+                ));
+            }
             return Ok(config);
         }
-        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
         return Err(Failure::new("this config does not name the token's supers with their keys", hint)
             .at(file.display().to_string()));
     }
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
+    change_cluster(&config, token).await?;
     store_token(&config, token)?;
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
     if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
@@ -257,6 +268,46 @@ fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure> {
         );
     }
     Ok(config)
+}
+
+/// Moves a node to the token's incarnation, if it belongs to another one. Returns whether it has moved. A container
+/// repeats its first token at each start, so a super must confirm that the token is current.
+async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Failure> {
+    let stored = KnownPeers::read_only(&config.data_dir).cluster();
+    // A super has the cluster in its state.
+    let Some(own) = stored.filter(|own| *own != token.cluster && config.role != Role::Super) else { return Ok(false) };
+    let known = KnownPeers::open(&config.data_dir).map_err(anyhow::Error::new)?;
+    known.set_configured(&config.supers);
+    let mut supers = token.supers.clone();
+    if known.is_earlier(&token.cluster) {
+        // A removed super may still run the incarnation that this node has left.
+        let current = known.restore_signers();
+        supers.retain(|to| to.key.is_some_and(|key| current.contains(&key)));
+    }
+    let Some(description) = describe(&supers, &[]).await?.filter(|found| check_cluster(token, found).is_ok()) else {
+        note(&format!(
+            "note: this node stays in {own}: no super confirms that the token for {} is current",
+            token.cluster
+        ));
+        return Ok(false);
+    };
+    let mut listed = description.supers;
+    // The token's addresses may be the only ones that work from this machine.
+    supers.retain(|to| !listed.contains(to) && listed.iter().any(|other| other.key == to.key));
+    listed.extend(supers);
+    known.join_cluster(&token.cluster, &listed).map_err(anyhow::Error::new)?;
+    note(&format!("this node moves from {own} to {}; if it is running, restart it", token.cluster));
+    Ok(true)
+}
+
+/// The description from the first super that answers; `None` if none does. It is asked with a new key, so that the
+/// answer does not depend on this node's membership.
+async fn describe(supers: &[PeerAddress], invitation: &[u8]) -> Result<Option<Description>, Failure> {
+    if supers.is_empty() {
+        return Ok(None);
+    }
+    let key = NodeKey::generate().map_err(anyhow::Error::new)?;
+    Ok(machine::first_answer(&key, supers, invitation).await.ok().map(|(_, description)| description))
 }
 
 /// The config of a node that got its token earlier. Its owner may have deleted the token since, as one should with a used

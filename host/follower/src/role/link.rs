@@ -299,10 +299,11 @@ async fn attempt(shared: &SharedState, to: &PeerAddress) -> StreamEnd {
     }
     let ended = super_stream::run(shared, to, key, connection, port).await;
     if let StreamEnd::Refused(RefusalMessage { refusal: HelloRejection::WrongCluster { ours, ancestors }, .. }) = &ended
-        && known.cluster().is_some_and(|own| ancestors.contains(&own.genesis))
         && restore_signers.contains(&key)
         && known.restore_signers().contains(&key)
-        && let Ok(restored) = ours.parse()
+        && let Ok(restored) = ours.parse::<ClusterId>()
+        // Another link may have followed the restore since this hello was sent.
+        && (known.may_follow(&restored, ancestors) || !ancestors.is_empty() && known.cluster().as_ref() == Some(&restored))
     {
         return StreamEnd::Restored(restored, ancestors.clone());
     }
@@ -327,7 +328,7 @@ fn follow_restored(
 }
 
 fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Duration) -> Result<(), FollowerError> {
-    let explanation = messages::explain_rejection(refusal, &shared.settings.known.file());
+    let explanation = messages::explain_rejection(refusal);
     let code = refusal.code();
     shared.settings.metrics.count_refusal(code);
     // A retired node that kept retrying would join as a new member once the cluster has forgotten it.

@@ -23,22 +23,20 @@ pub struct Explanation {
     pub remedy: String,
 }
 
-/// Explains a refusal and its remedy. `known_file` is the file in which the node stores its cluster.
-pub fn explain_rejection(refusal: &HelloRejection, known_file: &str) -> Explanation {
+/// Explains a refusal and its remedy.
+pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
+    const JOIN_AGAIN: &str = "stop the node, and run `pingward join TOKEN --no-run` in its folder with a new token";
     let (what, remedy) = match refusal {
         HelloRejection::WrongCluster { ours, ancestors } if !ancestors.is_empty() => (
-            format!("the super has restored a backup as {ours}, but it is not a current super of this node's cluster"),
             format!(
-                "if the operator confirms the restore, write the super into cluster.supers as KEY@HOST:PORT, delete \
-                 its key from `unlisted` in {known_file}, and start again"
+                "the super has restored a backup as {ours}, but it is not a current super of this node's cluster, or \
+                 that incarnation does not continue this node's"
             ),
+            format!("if the operator confirms the restore, {JOIN_AGAIN}"),
         ),
         HelloRejection::WrongCluster { ours, .. } => (
             format!("the super belongs to the cluster {ours}, which is not this node's"),
-            format!(
-                "set cluster.id and cluster.supers; if that cluster was created again on purpose, remove \
-                 `cluster` from {known_file} and start again"
-            ),
+            format!("set cluster.id and cluster.supers; if that cluster was created again on purpose, {JOIN_AGAIN}"),
         ),
         HelloRejection::Outdated { accept } => (
             format!("this release speaks protocol {OURS}, the cluster accepts {accept}"),
@@ -196,12 +194,12 @@ mod tests {
             HelloRejection::Malformed { what: "the name".into() },
         ];
         for why in all {
-            let explanation = explain_rejection(&why, "data/known.json");
+            let explanation = explain_rejection(&why);
             assert!(!explanation.what.is_empty() && !explanation.remedy.is_empty(), "{}", why.code());
         }
         let banned = HelloRejection::Banned { until: RoundId(7), until_ms: 1_000, reason: "missed 4 in a row".into() };
         assert_eq!(
-            explain_rejection(&banned, "").what,
+            explain_rejection(&banned).what,
             "banned through round 7, about until 1970-01-01 00:00:01Z: missed 4 in a row"
         );
     }

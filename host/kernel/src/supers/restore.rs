@@ -5,7 +5,7 @@
 //! consists only of the super that restores the backup.
 //!
 //! Nodes follow the cluster automatically. The new cluster lists the genesis of each earlier incarnation. A node that
-//! finds its own genesis in the list knows that this cluster continues its own. The restore removes all members from
+//! finds its genesis or an ancestor there knows that this cluster continues its own. The restore removes all members from
 //! the queue, as a goodbye does, so that they are not judged before they return. Their return does not count as a join.
 //! The pool stays, as an old one, until a service passes again.
 //!
@@ -49,11 +49,11 @@ pub struct RestoreHistory {
 }
 
 impl State {
-    /// The ancestors to send to a node that names `cluster`; empty if `cluster` is not one of them.
+    /// The ancestors to send to a node that names `cluster`; empty for another id. The node's incarnation may be younger
+    /// than the backup, so only the node can find out whether both have an ancestor in common.
     pub(crate) fn ancestors_for(&self, cluster: &str) -> Vec<Genesis> {
-        let ancestors = self.ancestors();
         let named = cluster.parse::<ClusterId>().ok().filter(|named| named.id == self.meta.cluster.id);
-        named.filter(|named| ancestors.contains(&named.genesis)).map_or_else(Vec::new, |_| ancestors.to_vec())
+        named.map_or_else(Vec::new, |_| self.ancestors().to_vec())
     }
 
     /// Genesis of each earlier incarnation of this cluster, the latest last.
@@ -339,7 +339,9 @@ mod tests {
         assert_eq!(ancestors(&world, &hello), [first.genesis]);
         world.apply(restore("new", 100)).reply.unwrap();
         assert_eq!(ancestors(&world, &hello), [first.genesis, Genesis([99; 16])]);
-        for stranger in ["lab#00000000000000000000000000000000", "other", "other#63636363636363636363636363636363"] {
+        hello.cluster = ClusterId { genesis: Genesis([7; 16]), ..first.clone() }.to_string();
+        assert_eq!(ancestors(&world, &hello), [first.genesis, Genesis([99; 16])], "another restore of the backup");
+        for stranger in ["other", "other#63636363636363636363636363636363"] {
             hello.cluster = stranger.into();
             assert_eq!(ancestors(&world, &hello), [], "{stranger}");
         }

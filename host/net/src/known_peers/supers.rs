@@ -65,7 +65,7 @@ impl KnownData {
     }
 
     /// Takes over a list unless it is outdated. Returns whether anything but the index has changed.
-    fn learn(&mut self, list: &SuperList) -> bool {
+    pub(super) fn learn(&mut self, list: &SuperList) -> bool {
         if list.supers.is_empty() || self.cluster.as_ref().is_some_and(|ours| *ours != list.cluster) {
             return false;
         }

@@ -255,7 +255,7 @@ async fn the_first_key_seen_at_an_address_stays_pinned() {
     let mut follower = start(persistent_settings());
     let view = follower.wait_for_view(|view| view.failed.is_some()).await;
     let why = view.failed.unwrap();
-    assert!(why.contains("was seen there before") && why.contains("known.json"), "{why}");
+    assert!(why.contains("was seen there before") && why.contains("cluster.supers"), "{why}");
     second.stop_without_events().await;
 }
 

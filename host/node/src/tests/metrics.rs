@@ -188,7 +188,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
 #[test]
 fn a_refused_follower_is_banned_until_the_end_that_the_refusal_names() {
     let refusal = HelloRejection::Banned { until: RoundId(9), until_ms: 1_700_000_000_500, reason: "missed".into() };
-    let explanation = explain_rejection(&refusal, "the known peers");
+    let explanation = explain_rejection(&refusal);
     let refused = Some(RejectionInfo { refusal, explanation, retry_ms: 0 });
     let (metrics, mut series) = (FollowerMetrics::default(), series());
     metrics.count_refusal("banned");

@@ -57,7 +57,7 @@ fn unreachable() -> FollowerView {
 
 fn banned() -> FollowerView {
     let refusal = HelloRejection::Banned { until: RoundId(9), until_ms: 0, reason: "missed".into() };
-    let refused = RejectionInfo { explanation: explain_rejection(&refusal, ""), refusal, retry_ms: 0 };
+    let refused = RejectionInfo { explanation: explain_rejection(&refusal), refusal, retry_ms: 0 };
     FollowerView { refused: Some(refused), ..FollowerView::default() }
 }
 

@@ -18,7 +18,7 @@ use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError, answer_calls_back};
 use net::joining::token::read_invitation;
 use net::keys::NodeKey;
-use net::known_peers::{self, KnownPeers};
+use net::known_peers::KnownPeers;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -86,10 +86,7 @@ fn removed_supers(config: &Config, known: &KnownPeers) -> Vec<Finding> {
     let removed = config.supers.iter().filter(|to| known.expected_key(to).is_some_and(|key| known.is_removed(key)));
     let finding = |to| {
         let detail = format!("the cluster has removed the super at {}, so this node ignores it", host_port(to));
-        let hint = format!(
-            "delete it from cluster.supers; to trust it again, delete its key from `removed` in {}",
-            config.data_dir.join(known_peers::FILE).display()
-        );
+        let hint = "delete it from cluster.supers; if it has restored a backup, run `pingward join` with a new token";
         Finding::warning("super", detail, hint)
     };
     removed.map(finding).collect()

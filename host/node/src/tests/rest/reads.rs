@@ -450,7 +450,7 @@ async fn a_follower_shows_the_policies_that_it_received() {
 #[tokio::test]
 async fn a_banned_follower_shows_the_reason_and_the_end_of_the_ban() {
     let refusal = HelloRejection::Banned { until: RoundId(40), until_ms: 9_000, reason: "missed".into() };
-    let explanation = follower::role::messages::explain_rejection(&refusal, "known.json");
+    let explanation = follower::role::messages::explain_rejection(&refusal);
     let refused = Some(follower::role::RejectionInfo { refusal, explanation, retry_ms: 8_000 });
     let banned = follower(FollowerView { refused, ..FollowerView::default() });
     let status = ask(&banned, Request::get("/v1/status").body(Body::empty()).unwrap()).await.json();
