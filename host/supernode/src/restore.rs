@@ -165,7 +165,11 @@ impl RestoreError {
             Self::Role { .. } => "pass the config of a super with --config FILE".into(),
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),
             Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),
-            Self::Occupied { .. } => "name another node.data_dir in the config".into(),
+            Self::Occupied { file } => format!(
+                "name another node.data_dir in the config, and add --previous {}, so that payouts and other decisions \
+                 after the backup are applied again",
+                file.parent().unwrap_or(file).display()
+            ),
             Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
             Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),
             Self::Refused { problem, .. } => problem.hint.clone(),
