@@ -134,3 +134,19 @@ fn a_closed_network_takes_invited_followers_and_the_others_learn_why_not() {
     let refusal = run_err(folder, &["join", &invitation, "--dir", "refused", "--no-run"]).1;
     assert!(refusal.contains("used up") && !folder.join("refused").exists(), "{refusal}");
 }
+
+#[test]
+fn a_public_token_replaces_a_revoked_invitation_but_no_valid_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let (site, _super) = start_super(folder, "");
+    let public = site.run_ok(&["token", "create", "follower"]);
+    let invitation = site.run_ok(&["token", "create", "follower", "--uses", "5"]);
+    for token in [&invitation, &public] {
+        run_ok(folder, &["join", token, "--dir", "anna", "--rest", &address(), "--no-run"]);
+    }
+    assert!(folder.join("anna/data/join.token").exists());
+    site.run_ok(&["token", "revoke", &invitation, "--yes"]);
+    let _follower = join(folder, "anna", &public, &[]);
+    wait_until_paid(&site.api, "anna");
+}

@@ -13,7 +13,7 @@ use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
-use net::joining::token::{JoinToken, TOKEN_BYTES};
+use net::joining::token::{JoinToken, TOKEN_BYTES, read_invitation};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::{files, keys};
@@ -24,7 +24,7 @@ use super::{machine, run};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
-use crate::files::read_text;
+use crate::files::{read_text, write_failure};
 use crate::options::logs::Logs;
 use crate::options::output::OutputOptions;
 use crate::program::Program;
@@ -259,6 +259,9 @@ async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure
     }
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
     change_cluster(&config, token).await?;
+    if token.secret.is_empty() {
+        remove_refused_invitation(&config).await?;
+    }
     store_token(&config, token)?;
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
     if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
@@ -298,6 +301,21 @@ async fn change_cluster(config: &Config, token: &JoinToken) -> Result<bool, Fail
     known.join_cluster(&token.cluster, &listed).map_err(anyhow::Error::new)?;
     note(&format!("this node moves from {own} to {}; if it is running, restart it", token.cluster));
     Ok(true)
+}
+
+/// Deletes a stored invitation that the supers refuse. A valid one stays, because a container may repeat a public token
+/// after its owner has added the invitation.
+async fn remove_refused_invitation(config: &Config) -> Result<(), Failure> {
+    let file = token_file(&config.data_dir);
+    let Some(invitation) = read_invitation(&file, &config.cluster_id) else { return Ok(()) };
+    let known = KnownPeers::read_only(&config.data_dir);
+    known.set_configured(&config.supers);
+    let refusal = describe(&known.supers(), &invitation).await?.and_then(|found| found.not_admitted);
+    if matches!(refusal, Some(AdmissionError::UnknownInvitation | AdmissionError::UsedInvitation)) {
+        std::fs::remove_file(&file).map_err(|error| write_failure(&file, &error))?;
+        note("note: the token replaces the stored invitation, which is no longer valid");
+    }
+    Ok(())
 }
 
 /// The description from the first super that answers; `None` if none does. It is asked with a new key, so that the
