@@ -13,6 +13,7 @@
 
 pub mod addresses;
 pub mod announce;
+pub mod authorities;
 pub mod batching;
 pub mod call;
 pub mod cluster_time;

@@ -26,6 +26,7 @@ use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host};
 use rustls::ClientConfig;
+use rustls_native_certs::CertificateResult;
 use tokio::time::{Instant, timeout_at};
 use wire::stagger;
 
@@ -54,9 +55,19 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// The first exchange over TLS reads `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else the system's authorities.
+    /// A prober without certificate authorities, whose exchanges over TLS are void.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The first exchange over TLS calls `read`. Later ones call it again every hour, and after an untrusted certificate.
+    pub fn with_authorities(read: fn() -> CertificateResult) -> Self {
+        Self { authorities: Authorities::new(read), ..Self::default() }
+    }
+
+    /// Makes the next exchange over TLS read the authorities again.
+    pub fn reload_authorities(&self) {
+        self.authorities.reload();
     }
 
     /// Sends a request that `kernel::checks::exchange::prepare` has accepted, and reads the reply. `timeout` covers
@@ -90,7 +101,10 @@ impl Prober {
             let plan = Plan { transport, endpoint, request, addresses, tls, deadline, too_late };
             let (reply, address) = match plan.run().await {
                 Ok((reply, address)) => (Ok(Reply { seed, ..reply }), Some(address)),
-                Err((verdict, address)) => (Err(verdict), address),
+                Err((verdict, address)) => {
+                    self.authorities.note_verdict(verdict);
+                    (Err(verdict), address)
+                }
             };
             let duration_us = u32::try_from(dialled.elapsed().as_micros()).unwrap_or(u32::MAX).max(1);
             Exchange { reply, duration_us, address }

@@ -2,11 +2,12 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use std::{env, fmt, fs, io};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{fmt, io};
 
 use kernel::checks::exchange::Transport;
-use kernel::checks::result::HostReason;
+use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::service::Endpoint;
 use rustls::client::Resumption;
 use rustls::crypto::ring;
@@ -14,6 +15,7 @@ use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::{CertificateResult, ErrorKind};
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -22,22 +24,29 @@ use crate::stream::LimitedStream;
 
 /// The bytes that a service may send for TLS itself: the longest handshake that rustls accepts, and a further record.
 pub(crate) const OVERHEAD_BYTES: u64 = 96 << 10;
-/// Most bytes of SSL_CERT_FILE. All public authorities together need less than 1 MiB.
-const AUTHORITIES_BYTES: u64 = 16 << 20;
 /// A super runs for months, and must learn of new authorities when the system is updated.
 const RELOAD_AFTER: Duration = Duration::from_secs(3_600);
-const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// Shortest time between two reads that failures cause. Any service can present an untrusted certificate.
+pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// The certificate authorities, which are read when they are first needed.
 #[derive(Clone)]
 pub(crate) struct Authorities {
     read: Arc<dyn Fn() -> CertificateResult + Send + Sync>,
     loaded: Arc<Mutex<Option<Loaded>>>,
+    requests: Arc<ReadRequests>,
+}
+
+/// The reasons to read the authorities again that have come up since the last read.
+#[derive(Default)]
+struct ReadRequests {
+    reload: AtomicBool,
+    untrusted: AtomicBool,
 }
 
 struct Loaded {
     configs: Result<Configs, HostReason>,
-    expires: Instant,
+    read_at: Instant,
 }
 
 struct Configs {
@@ -47,7 +56,7 @@ struct Configs {
 
 impl Default for Authorities {
     fn default() -> Self {
-        Self::new(read_system_authorities)
+        Self::new(CertificateResult::default)
     }
 }
 
@@ -58,19 +67,43 @@ impl fmt::Debug for Authorities {
 }
 
 impl Authorities {
+    /// Pretends that the last read was earlier.
+    #[cfg(test)]
+    pub(crate) async fn age(&self, by: Duration) {
+        self.loaded.lock().await.as_mut().unwrap().read_at -= by;
+    }
+
     pub(crate) fn new(read: impl Fn() -> CertificateResult + Send + Sync + 'static) -> Self {
-        Self { read: Arc::new(read), loaded: Arc::default() }
+        Self { read: Arc::new(read), loaded: Arc::default(), requests: Arc::default() }
+    }
+
+    pub(crate) fn reload(&self) {
+        self.requests.reload.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes the verdict of an exchange. The signature is wrong if an authority was created again with the same name.
+    pub(crate) fn note_verdict(&self, verdict: Verdict) {
+        let untrusted = [HostReason::CertificateUntrusted, HostReason::CertificateSignature].map(HostReason::code);
+        if untrusted.contains(&verdict.reason) {
+            self.requests.untrusted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn is_outdated(&self, loaded: &Loaded) -> bool {
+        let has_failed = loaded.configs.is_err() || self.requests.untrusted.load(Ordering::Relaxed);
+        self.requests.reload.load(Ordering::Relaxed)
+            || loaded.read_at.elapsed() >= if has_failed { RETRY_AFTER } else { RELOAD_AFTER }
     }
 
     pub(crate) async fn config(&self, transport: Transport) -> Result<Arc<ClientConfig>, HostReason> {
         let mut loaded = Arc::clone(&self.loaded).lock_owned().await;
-        if loaded.as_ref().is_none_or(|loaded| loaded.expires <= Instant::now()) {
+        if loaded.as_ref().is_none_or(|loaded| self.is_outdated(loaded)) {
+            self.requests.reload.store(false, Ordering::Relaxed);
+            self.requests.untrusted.store(false, Ordering::Relaxed);
             let read = Arc::clone(&self.read);
             // The thread owns the lock, so a slow disk occupies one thread even if the exchanges give up.
             let loading = tokio::task::spawn_blocking(move || {
-                let configs = build_configs(read());
-                let expires = Instant::now() + if configs.is_ok() { RELOAD_AFTER } else { RETRY_AFTER };
-                *loaded = Some(Loaded { configs, expires });
+                *loaded = Some(Loaded { configs: build_configs(read()), read_at: Instant::now() });
                 loaded
             });
             loaded = loading.await.map_err(|_| HostReason::Busy)?;
@@ -78,15 +111,6 @@ impl Authorities {
         let configs = loaded.as_ref().ok_or(HostReason::Busy)?.configs.as_ref().map_err(|reason| *reason)?;
         Ok(Arc::clone(if transport.is_http() { &configs.https } else { &configs.tls }))
     }
-}
-
-fn read_system_authorities() -> CertificateResult {
-    // The library would read SSL_CERT_FILE without a limit.
-    let file = env::var_os("SSL_CERT_FILE").and_then(|file| fs::metadata(file).ok());
-    if file.is_some_and(|file| !file.is_file() || file.len() > AUTHORITIES_BYTES) {
-        return CertificateResult::default();
-    }
-    rustls_native_certs::load_native_certs()
 }
 
 fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {

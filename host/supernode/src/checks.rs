@@ -87,6 +87,11 @@ impl Checker {
         std::mem::replace(&mut *self.inner.filter.lock(), filter.clone()) != filter
     }
 
+    /// Makes the next check over TLS read the certificate authorities again.
+    pub fn reload_authorities(&self) {
+        self.inner.parts.engine.reload_authorities();
+    }
+
     /// The checks of the last settled round; `None` while checks are off, and from a start until the next settlement.
     pub fn latest(&self) -> Option<Arc<CheckedRound>> {
         self.inner.latest.lock().clone()

@@ -26,6 +26,7 @@ impl Replica for SuperPart {
 impl SuperPart {
     /// Applies changed policies and settings of a config, and retries policies that could not be prepared.
     pub async fn apply_config(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
+        self.checks.reload_authorities();
         self.policies.retry_failed().await?;
         self.policies.apply_file(config).await
     }

@@ -74,7 +74,8 @@ impl Options {
         let requests =
             finish_call("prepare", exchange::prepare(&check.policy, &config, system_time_ms(), &[seed]), seed)?;
         let request = requests.into_iter().next().unwrap_or_default();
-        let (prober, timeout) = (Prober::new(), Duration::from_millis(self.timeout));
+        let (prober, timeout) =
+            (Prober::with_authorities(net::authorities::read_for_checks), Duration::from_millis(self.timeout));
         let exchange =
             block_on(async { Ok(prober.exchange(url.transport, &url.endpoint, None, seed, &request, timeout).await) })?;
         let verdict = match &exchange.reply {

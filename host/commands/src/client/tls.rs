@@ -2,17 +2,14 @@
 
 mod own_node;
 
-use std::path::Path;
+use std::io;
 use std::sync::Arc;
-use std::{env, io};
 
-use kernel::base::text::decode;
-use net::listen::certificate::tidy_pem;
+use net::authorities::{self, AuthoritiesError};
 use own_node::AnyCertificate;
 use parking_lot::Mutex;
 use rustls::crypto::ring;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, Error, RootCertStore, WantsVerifier};
 use rustls_native_certs::CertificateResult;
 use tokio::net::TcpStream;
@@ -24,8 +21,6 @@ use crate::failure::Failure;
 use crate::files::read_failure;
 use crate::text::format_utc;
 
-/// Maximum size of SSL_CERT_FILE. All public authorities together need less than 1 MiB.
-const AUTHORITIES_BYTES: u64 = 16 << 20;
 /// How to trust an authority that the system does not know.
 const AUTHORITY_HINT: &str =
     "for a private authority, set SSL_CERT_FILE to the file with its certificate (PEM, BEGIN CERTIFICATE)";
@@ -58,7 +53,8 @@ impl Tls {
             Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
         })?;
         let known = self.config.lock().clone();
-        let config = known.map_or_else(|| client_config(load_authorities()?), Ok)?;
+        let config = known
+            .map_or_else(|| client_config(authorities::read().map_err(|error| authorities_failure(&error))?), Ok)?;
         *self.config.lock() = Some(Arc::clone(&config));
         TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
             if error.get_ref().and_then(|error| error.downcast_ref::<Error>()).is_some_and(is_untrusted) {
@@ -74,33 +70,13 @@ const fn is_untrusted(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature))
 }
 
-/// Reads SSL_CERT_FILE and SSL_CERT_DIR, or else the system's authorities.
-fn load_authorities() -> Result<CertificateResult, Failure> {
-    // The library would read SSL_CERT_FILE without a limit, and ignore its faults.
-    let file = env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty());
-    let Some(file) = file else { return Ok(rustls_native_certs::load_native_certs()) };
-    let folders: Vec<_> = env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths).collect();
-    let mut found = read_authorities(Path::new(&file))?;
-    for folder in folders {
-        found.certs.extend(rustls_native_certs::load_certs_from_paths(None, Some(&folder)).certs);
-    }
-    Ok(found)
-}
-
-/// Reads a file like `rest.tls_cert`. One damaged certificate in a bundle does not spoil the others.
-fn read_authorities(file: &Path) -> Result<CertificateResult, Failure> {
+fn authorities_failure(error: &AuthoritiesError) -> Failure {
     const HINT: &str = "name a PEM file with the line BEGIN CERTIFICATE, or unset SSL_CERT_FILE";
-    let located = |failure: Failure| failure.at(file.display().to_string());
-    let bytes = config::input::read_bytes(file, AUTHORITIES_BYTES)
-        .map_err(|error| located(read_failure(&error, "SSL_CERT_FILE", HINT)))?;
-    // The comments of a bundle may have any encoding.
-    let pem = tidy_pem(&decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)));
-    let mut found = CertificateResult::default();
-    found.certs.extend(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
-    if found.certs.is_empty() {
-        return Err(located(Failure::new("SSL_CERT_FILE has no complete certificate", HINT)));
-    }
-    Ok(found)
+    let (failure, file) = match error {
+        AuthoritiesError::Unreadable { file, source } => (read_failure(source, "SSL_CERT_FILE", HINT), file),
+        AuthoritiesError::NoCertificate { file } => (Failure::new(error.to_string(), HINT), file),
+    };
+    failure.at(file.display().to_string())
 }
 
 fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure> {

@@ -181,3 +181,31 @@ async fn authorities_are_not_used_if_some_could_not_be_read_for_lack_of_descript
     });
     assert_eq!(authorities.config(Transport::Tls).await.unwrap_err(), HostReason::Busy);
 }
+
+#[tokio::test]
+async fn a_new_authority_is_read_at_a_reload_and_after_an_untrusted_certificate() {
+    for is_reloaded in [true, false] {
+        let (old, new) = (authority("old"), authority("new"));
+        let store = Arc::new(parking_lot::Mutex::new(vec![old.der().clone()]));
+        let stored = Arc::clone(&store);
+        let authorities = Authorities::new(move || {
+            let mut found = CertificateResult::default();
+            found.certs.clone_from(&stored.lock());
+            found
+        });
+        let prober = Prober { authorities, ..Prober::new() };
+        prober.authorities.config(Transport::Https).await.unwrap();
+        store.lock().push(new.der().clone());
+        let ask = async || {
+            let endpoint = serve_tls(&valid_for("127.0.0.1"), &new, &TLS13).await;
+            ask_with(&prober, Transport::Https, &endpoint, &get(0)).await
+        };
+        if is_reloaded {
+            prober.reload_authorities();
+        } else {
+            prober.authorities.age(crate::tls::RETRY_AFTER).await;
+            assert_eq!(ask().await, Err(HostReason::CertificateUntrusted.into()));
+        }
+        assert!(ask().await.is_ok(), "{is_reloaded}");
+    }
+}

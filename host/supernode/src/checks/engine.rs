@@ -62,7 +62,15 @@ pub struct Job {
 impl Engine {
     /// `in_flight` counts the open exchanges.
     pub fn new(in_flight: Gauge) -> Self {
-        Self { runtime: Mutex::default(), prober: Prober::new(), in_flight }
+        Self {
+            runtime: Mutex::default(),
+            prober: Prober::with_authorities(net::authorities::read_for_checks),
+            in_flight,
+        }
+    }
+
+    pub(super) fn reload_authorities(&self) {
+        self.prober.reload_authorities();
     }
 
     /// Starts the checks of a round, and returns at once.

@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use rustls::ServerConfig;
 use rustls::pki_types::PrivatePkcs8KeyDer;
@@ -50,7 +52,7 @@ async fn get_over_tls(
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("authority.pem");
     std::fs::write(&file, trusted.pem()).unwrap();
-    let tls = Tls::trusting(read_authorities(&file).unwrap()).unwrap();
+    let tls = Tls::trusting(authorities::read_file(&file).unwrap()).unwrap();
     let api = ApiClient { tls, ..ApiClient::url(&url).unwrap() };
     let (request, answer) = tokio::join!(server, api.get("/v1/status"));
     let is_untrusted = answer.as_ref().is_err_and(|failure| failure.message.contains("does not trust"));
@@ -132,6 +134,7 @@ fn a_machine_without_authorities_gets_a_hint() {
 fn authorities_are_read_as_editors_save_them_or_refused_with_the_cause() {
     let (dir, authority) = (tempfile::tempdir().unwrap(), authority("ours"));
     let (file, pem) = (dir.path().join("authority.pem"), authority.pem());
+    let read_authorities = |file: &Path| authorities::read_file(file).map_err(|error| authorities_failure(&error));
     let missing = read_authorities(&file).unwrap_err();
     assert!(missing.message.starts_with("SSL_CERT_FILE cannot be read"), "{missing}");
     assert_eq!(missing.location, Some(file.display().to_string()));
