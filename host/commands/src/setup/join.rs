@@ -237,28 +237,28 @@ async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure
     // A node deletes its token when the cluster has accepted it.
     let has_joined =
         keys::has_node_data(&config.data_dir) && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
+    let has_moved = change_cluster(&config, token).await?;
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
-    let keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
+    let mut keys: Vec<_> = config.supers.iter().map(|address| address.key).collect();
+    if config.role != Role::Super {
+        keys.extend(KnownPeers::read_only(&config.data_dir).listed_keys().into_iter().map(Some));
+    }
     if keys.contains(&None) || !token.supers.iter().any(|address| keys.contains(&address.key)) {
-        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
-        if has_joined {
-            if !change_cluster(&config, token).await? {
-                note(
-                    "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
-                );
-            } else if !token.secret.is_empty() {
-                note(&format!(
-                    "note: to use the token's secret, write supers = {supers:?} in [cluster], and join again"
-                ));
-            }
+        if has_moved && token.secret.is_empty() {
             return Ok(config);
         }
+        if has_joined && !has_moved {
+            note(
+                "note: ignoring the token: this node has run before, and its config names other supers or lacks their keys",
+            );
+            return Ok(config);
+        }
+        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
         return Err(Failure::new("this config does not name the token's supers with their keys", hint)
             .at(file.display().to_string()));
     }
     NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?;
-    change_cluster(&config, token).await?;
     if token.secret.is_empty() {
         remove_refused_invitation(&config).await?;
     }
