@@ -137,14 +137,14 @@ pub struct PayoutRowView {
     #[serde(default)]
     #[schema(required = true)]
     pub returned: bool,
-    /// Set in a preview if the last payout did not pay this member at this address; otherwise null.
+    /// Set in a preview if the member's last payment did not go to this address; otherwise null.
     pub address_change: Option<AddressChange>,
 }
 
-/// How the address of a row differs from the last payout.
+/// How the address of a row differs from the member's last payment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AddressChange {
-    /// The member's address in that payout; null if it had no row there.
+    /// The address of that payment; null if the member was never paid.
     pub previous: Option<String>,
 }
 

@@ -278,3 +278,17 @@ async fn rows_are_searched_and_sorted_by_name() {
         assert_eq!(rig.get(&format!("/v1/payouts/a/rows?{query}")).await.code(), "bad_query");
     }
 }
+
+#[tokio::test]
+async fn a_preview_compares_each_address_with_the_last_payment_of_its_member() {
+    let mut rig = rig().await;
+    close(&rig, json!({ "name": "a" })).await.ok();
+    rig.operate("POST", "/v1/payouts/a/returns", &json!({ "address": "=1+1,\"x" })).await.ok();
+    set_address(&rig, 2, 2, "repaired").await;
+    assert_eq!(close(&rig, json!({ "name": "a-again" })).await.ok()["payout"]["rows"], 1);
+    rig.settle(&[]).await;
+    set_address(&rig, 1, 2, "moved").await;
+    let shown = preview(&rig, json!({ "name": "b" })).await;
+    assert_eq!(column(&shown["changed_rows"], "address"), json!(["moved"]));
+    assert_eq!(column(&shown["changed_rows"], "address_change"), json!([{ "previous": "DE02 1203" }]));
+}

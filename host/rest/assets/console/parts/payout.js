@@ -25,7 +25,7 @@ const describeShare = ({ members, points }) => `${count(points, "point")} of ${c
 function addressOf({ address, address_change: change, returned }) {
   const mark = (text) => html` <span class="badge warn">${text}</span>`;
   if (!change) return html`${code(address)}${returned && mark("returned")}`;
-  if (!change.previous) return html`${code(address)}${mark("not in the last payout")}`;
+  if (!change.previous) return html`${code(address)}${mark("not paid before")}`;
   return html`${code(address)}${mark("changed")}<p class="muted">before: ${code(change.previous)}</p>`;
 }
 
@@ -59,7 +59,7 @@ function Preview({ preview }) {
     <${Facts} of=${terms} />
     <${Table} rows=${Object.keys(GROUPS).filter((group) => group === "paid" || preview[group].members > 0)} columns=${columns}
       numbers=${["Number", "Points"]} />
-    ${someRows("Addresses that differ from the last payout", preview.changed_rows, changed)}
+    ${someRows("Addresses that differ from the last payment", preview.changed_rows, changed)}
     ${someRows("Largest rows", preview.largest_rows, paid.members)}`;
 }
 

@@ -11,8 +11,9 @@ use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRequest};
 use kernel::{Digest, FeatureLevel, Rejection, Reply};
 use rest::input::JsonBody;
+use rest::store_failed;
 
-use super::{bad_field, cut_off, read_all_rows, warnings};
+use super::{bad_field, cut_off, last_paid, warnings};
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, unexpected_reply};
@@ -88,37 +89,31 @@ async fn preview(
     later: MembersAndPoints,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     app.require_level(request.clone().into_operation().level()).await?;
-    // A payout may have been returned because of a wrong address, so it counts only if no other one has paid.
-    let last = |state: &Cluster| {
-        state.payouts.values().filter(|payout| payout.paid.members > 0).max_by_key(|payout| payout.has_paid()).cloned()
-    };
-    let last_rows = match app.read(app.await_linearizable().await?, last).await?.body {
-        Some(last) => Some(read_all_rows(app, &last).await?),
-        None => None,
-    };
+    app.await_linearizable().await?;
     let (part, now_ms) = (Arc::clone(&app.part), app.part.group.now_ms());
-    let answer = move || -> Result<_, Rejection> {
+    let answer = move || -> Result<_, Problem> {
         // The rows and the digest must come from the same state. The rest is done without its lock.
-        let (plan, digest, changes, mut warnings) = part.group.read(|state| -> Result<_, Rejection> {
+        let (plan, digest, search, mut warnings) = part.group.read(|state| -> Result<_, Rejection> {
             state.check_reason(&body.reason)?;
             let plan = state.plan_payout(&request)?;
-            let (changes, warnings) = match &plan {
+            let (search, warnings) = match &plan {
                 PayoutPlan::Closed(_) => (None, Vec::new()),
-                PayoutPlan::New(payout, rows) => (
-                    last_rows.map(|last_rows| state.address_changes(rows, &last_rows)),
-                    warnings::about_terms(state, payout, now_ms),
-                ),
+                PayoutPlan::New(payout, rows) => {
+                    (last_paid::Search::new(state, rows), warnings::about_terms(state, payout, now_ms))
+                }
             };
-            Ok((plan, state.payout_digest(request.until.as_ref()), changes.unwrap_or_default(), warnings))
+            Ok((plan, state.payout_digest(request.until.as_ref()), search, warnings))
         })?;
         let (payout, rows) = match plan {
             PayoutPlan::Closed(payout) => return Ok(closed(&payout, false)),
             PayoutPlan::New(payout, rows) => (payout, rows),
         };
+        let last_rows = search.map(|search| search.run(&part.store)).transpose().map_err(store_failed)?;
+        let changes = last_rows.map(|last_rows| part.group.read(|state| state.address_changes(&rows, &last_rows)));
         warnings.extend(warnings::about_amounts(&payout, &rows, body.decimals.is_some()));
-        let preview = PayoutPreview::of(&payout, &rows, changes, digest, body.all_rows);
+        let preview = PayoutPreview::of(&payout, &rows, changes.unwrap_or_default(), digest, body.all_rows);
         let preview = Some(PayoutPreview { later, warnings, ..preview });
         Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
     };
-    Ok(app.capacity.lists.run(app.capacity_timeout(), answer).await??)
+    app.capacity.lists.run(app.capacity_timeout(), answer).await?
 }

@@ -139,7 +139,7 @@ fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     format!("{}{}", parts.join("\n"), warnings_text(&preview.warnings))
 }
 
-/// The rows that the last payout did not pay at their address. Pairs, unlike a table, never cut an address.
+/// The rows whose address is not that of their node's last payment. Pairs, unlike a table, never cut an address.
 fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
     if preview.changed_addresses == 0 {
         return String::new();
@@ -155,7 +155,7 @@ fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
     let more = preview.changed_addresses.saturating_sub(shown.len() as u64);
     let more = if more > 0 { format!("and {more} more{ALL_ROWS}\n") } else { String::new() };
     let nodes = pluralize(&preview.changed_addresses, "node", "nodes");
-    format!("the address of {nodes} is changed or new since the last payout\n{}{more}", shown.concat())
+    format!("the address of {nodes} is changed or new since the last payment\n{}{more}", shown.concat())
 }
 
 fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
@@ -240,7 +240,7 @@ home-1  20      5       account 7  changed
 solo    20      5       account 7  new
 and 1 more, with at most as many points; --all-rows shows them
 
-the address of 3 nodes is changed or new since the last payout
+the address of 3 nodes is changed or new since the last payment
 home-1, 20 points:
   was  account 1
   now  account 7
