@@ -292,3 +292,20 @@ async fn a_preview_compares_each_address_with_the_last_payment_of_its_member() {
     assert_eq!(column(&shown["changed_rows"], "address"), json!(["moved"]));
     assert_eq!(column(&shown["changed_rows"], "address_change"), json!([{ "previous": "DE02 1203" }]));
 }
+
+#[tokio::test]
+async fn a_preview_warns_if_waiting_points_get_another_rate() {
+    let mut rig = rig().await;
+    let terms = |name: &str, rate: &str| json!({ "name": name, "rate": rate, "decimals": 2 });
+    close(&rig, terms("a", "0.25")).await.ok();
+    set_address(&rig, 4, 1, "late").await;
+    assert_eq!(preview(&rig, terms("b", "0.250")).await["warnings"], json!([]));
+    let warnings = preview(&rig, terms("b", "0.1")).await["warnings"].take();
+    assert_eq!(column(&warnings, "code"), json!(["price_not_kept"]));
+    let text = warnings[0]["text"].as_str().unwrap();
+    assert!(text.contains("rate 0.25, and left 20 points") && text.contains("the rate 0.1"), "{text}");
+
+    close(&rig, terms("b", "0.25")).await.ok();
+    rig.settle(&[]).await;
+    assert_eq!(preview(&rig, terms("c", "0.1")).await["warnings"], json!([]), "no point has waited");
+}

@@ -48,7 +48,27 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         );
         warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
     }
+    warnings.extend(state.payouts.values().next_back().and_then(|last| about_new_rate(last, payout)));
     warnings
+}
+
+/// Warns if the points that `last` left waiting get another price. A budget has its own warning.
+fn about_new_rate(last: &Payout, payout: &Payout) -> Option<PayoutWarning> {
+    let (old, waited) = (last.price.as_ref()?, waiting_points(last));
+    let new = match &payout.price {
+        Some(new) if new.basis == Basis::Budget || (new.basis, &new.value) == (old.basis, &old.value) => return None,
+        Some(new) => format!("the rate {}", new.value),
+        None => "no price".into(),
+    };
+    let text = format!(
+        "The payout {} had the {} {}, and left {} waiting. Points that wait do not keep the price of their period, and \
+         this payout has {new}.",
+        last.name,
+        if old.basis == Basis::Rate { "rate" } else { "budget" },
+        old.value,
+        pluralize(&waited, "point", "points"),
+    );
+    (waited > 0).then(|| PayoutWarning::new(Code::PriceNotKept, text))
 }
 
 /// The points of a payout's period that it does not pay.
