@@ -18,7 +18,6 @@ use kernel::State as Cluster;
 use kernel::base::plain;
 use kernel::members::Member;
 use kernel::members::owner::past::PastOwner;
-use kernel::points::payout::Payout;
 use kernel::{NodeId, RoundId};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
@@ -97,7 +96,7 @@ pub async fn earnings(
     let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
-    let payouts = app.read(freshness, move |state| payments::payouts_between(state, start, end)).await?.body;
+    let payouts = app.read(freshness, move |state| payments::candidates(state, start, end)).await?.body;
     let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, own };
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
@@ -174,6 +173,8 @@ pub struct Node {
     earner: Earner,
     name: Option<String>,
     earned: Option<i64>,
+    /// False if no payout can have paid it, which spares the search of later payouts.
+    may_be_paid: bool,
     /// When the requested owner lost it, ms since 1970.
     lost_ms: Option<u64>,
 }
@@ -185,6 +186,7 @@ impl Node {
             earner: Earner { node: *key, member: member.map(|member| member.profile.number) },
             name: member.and_then(|member| non_empty(&member.profile.name)),
             earned: member.map(|member| member.hot.earned.0),
+            may_be_paid: member.is_none_or(|member| member.hot.claimed.0 > 0),
             lost_ms: None,
         }
     }
@@ -210,7 +212,7 @@ pub struct Request {
     /// Whether the client chose the first period.
     pub has_start: bool,
     /// The payouts that may have rows of the nodes.
-    pub payouts: Vec<Payout>,
+    pub payouts: Vec<payments::Candidate>,
     /// The nodes whose payout addresses alone the client may see; `None` = all.
     pub own: Option<OwnNodes>,
 }
@@ -241,9 +243,8 @@ impl Request {
             );
         }
         let sums = store.earnings_within(&earners, &times, &self.calendar.edges_ms)?;
-        let Some((sums, payouts)) =
-            sums.zip(payments::read(store, &self.payouts, &keys, self.owner, self.own.as_ref())?)
-        else {
+        let payouts = sums.as_ref().map(|sums| self.payments(store, sums, &keys)).transpose()?.flatten();
+        let Some((sums, payouts)) = sums.zip(payouts) else {
             let detail = "these periods have too many single rounds or movements for one answer";
             let hint = "use a shorter time between `from` and `to`, or fewer nodes";
             return Ok(Err(Problem::new(Code::BadQuery, detail).hint(hint)));
@@ -253,6 +254,23 @@ impl Request {
             None => Vec::new(),
         };
         Ok(Ok(self.view(&sums, payouts, notes)))
+    }
+
+    /// What the payouts paid; `None` if they have too many rows.
+    fn payments(
+        &self,
+        store: &Store,
+        sums: &store::Earnings,
+        keys: &BTreeSet<NodeId>,
+    ) -> Result<Option<Vec<Payment>>, StoreError> {
+        let mut unpaid = BTreeMap::new();
+        for (node, income) in self.nodes.iter().zip(&sums.income) {
+            if node.may_be_paid && !self.payouts.is_empty() && income.iter().any(|sum| Amounts::of(sum).points > 0) {
+                let current = node.earner.node;
+                unpaid.extend(store.keys_of(current)?.into_iter().map(|key| (key, current)));
+            }
+        }
+        payments::read(store, &self.payouts, keys, unpaid, self.owner, self.own.as_ref())
     }
 
     /// Drops the nodes that the owner lost before the periods. Returns the times in which each other node counts, and all
@@ -290,7 +308,7 @@ impl Request {
             })
             .collect();
         let mut nodes = Vec::with_capacity(self.nodes.len());
-        for (Node { earner, name, earned, lost_ms }, income) in self.nodes.into_iter().zip(&sums.income) {
+        for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.into_iter().zip(&sums.income) {
             let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
             for (period, amounts) in periods.iter_mut().zip(&amounts) {
                 period.total = period.total.plus(*amounts);

@@ -309,3 +309,22 @@ async fn a_preview_warns_if_waiting_points_get_another_rate() {
     rig.settle(&[]).await;
     assert_eq!(preview(&rig, terms("c", "0.1")).await["warnings"], json!([]), "no point has waited");
 }
+
+#[tokio::test]
+async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period() {
+    let (rig, [first, second, _]) = three_days(FeatureLevel::NEWEST).await;
+    let listed = async |node: u8| {
+        let path = format!("/v1/earnings?keys=follower-{node}&from={first}&to={first}");
+        column(&rig.read(&path).await["payouts"], "payout")
+    };
+    set_address(&rig, 1, 1, "closed").await;
+    close(&rig, json!({ "name": "a", "until": first })).await.ok();
+    set_address(&rig, 2, 1, "late").await;
+    close(&rig, json!({ "name": "a-late", "until": first })).await.ok();
+    assert_eq!([listed(1).await, listed(2).await], [json!(["a"]), json!(["a-late"])]);
+
+    rig.operate("POST", "/v1/payouts/a/returns", &json!({})).await.ok();
+    close(&rig, json!({ "name": "b", "until": second })).await.ok();
+    close(&rig, json!({ "name": "c" })).await.ok();
+    assert_eq!([listed(1).await, listed(2).await], [json!(["a", "b"]), json!(["a-late"])]);
+}
