@@ -34,6 +34,9 @@ pub struct Earnings {
     /// The nodes of this owner, while it owned them: its public key, or a file with its public or private key
     #[arg(long, value_name = "KEY", conflicts_with = "nodes")]
     owner: Option<PathBuf>,
+    /// All nodes of the network, except removed ones
+    #[arg(long, conflicts_with_all = ["nodes", "owner"])]
+    all: bool,
     /// The length of the periods
     #[arg(long, value_name = "PERIOD", value_parser = ["day", "month"], default_value = "day")]
     by: String,
@@ -83,6 +86,9 @@ impl Earnings {
 
     /// A super, and the parameter that names the nodes. The super looks up the names.
     async fn select(&self) -> Result<(ApiClient, String), Failure> {
+        if self.all {
+            return Ok((self.source.api()?, "all=true".into()));
+        }
         if let Some(owner) = &self.owner {
             let owner = Signer::load(owner)?;
             return Ok((self.source.api()?.reading_as(&owner), format!("owner={}", owner.id())));

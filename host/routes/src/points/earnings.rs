@@ -48,10 +48,12 @@ type Times = Vec<Range<u64>>;
 #[into_params(parameter_in = Query)]
 pub struct EarningsQuery {
     /// Up to 1000 nodes, separated by commas: keys, their first digits, or names. A replaced key stands for the node's
-    /// current one. Either this or `owner` is required.
+    /// current one. One of `keys`, `owner` and `all` is required.
     pub keys: Option<String>,
     /// The nodes of this owner key, 64 hex digits. Each counts for the time in which the key owned it.
     pub owner: Option<String>,
+    /// `true` selects all members. Removed ones are not included.
+    pub all: Option<bool>,
     /// `day`, which is the default, or `month`.
     #[param(inline)]
     pub by: Option<EarningsBy>,
@@ -90,8 +92,10 @@ pub async fn earnings(
     let selection = Selection::parse(&query)?;
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let own = OwnNodes::of_address_reader(&app, caller).await?;
-    if matches!((&selection, caller.only_about(&app)), (Selection::Owner(owner), Some(key)) if *owner != key) {
-        return Err(not_own());
+    match (&selection, caller.only_about(&app)) {
+        (Selection::Owner(owner), Some(key)) if *owner != key => return Err(not_own()),
+        (Selection::All, Some(_)) => return Err(not_own()),
+        _ => {}
     }
     let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
@@ -115,23 +119,25 @@ pub async fn earnings(
 enum Selection<'a> {
     Keys(Vec<&'a str>),
     Owner(NodeId),
+    All,
 }
 
 impl<'a> Selection<'a> {
     fn parse(query: &'a EarningsQuery) -> Result<Self, Problem> {
         let refuse = |detail: String| Problem::new(Code::BadQuery, detail);
-        match (&query.keys, &query.owner) {
-            (Some(keys), None) => {
+        match (&query.keys, &query.owner, query.all.unwrap_or(false)) {
+            (Some(keys), None, false) => {
                 let keys: Vec<_> = keys.split(',').map(str::trim).filter(|key| !key.is_empty()).collect();
                 match keys.len() {
                     1..=MAX_KEYS => Ok(Self::Keys(keys)),
                     _ => Err(refuse(format!("keys: name 1 to {MAX_KEYS} nodes"))),
                 }
             }
-            (None, Some(owner)) => {
+            (None, Some(owner), false) => {
                 NodeId::parse(owner).map(Self::Owner).map_err(|error| refuse(format!("owner: {error}")))
             }
-            (None, None) | (Some(_), Some(_)) => Err(refuse("use either `keys` or `owner`".into())
+            (None, None, true) => Ok(Self::All),
+            _ => Err(refuse("use either `keys` or `owner`, or `all=true`".into())
                 .hint("`keys=home-1,home-2` names nodes, and `owner=KEY` stands for all nodes of an owner key")),
         }
     }
@@ -150,6 +156,12 @@ impl<'a> Selection<'a> {
                 };
                 app.read(freshness, read).await?.body
             }
+            Self::All => {
+                let add = |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
+                    nodes.push(Node::of(key, Some(member)));
+                };
+                app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body
+            }
             &Self::Owner(owner) => {
                 let add = move |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
                     nodes.extend((member.owner_key() == Some(owner)).then(|| Node::of(key, Some(member))));
@@ -163,7 +175,7 @@ impl<'a> Selection<'a> {
                 app.history(freshness, move |store| store.past_nodes(&owner), join).await?.body
             }
         };
-        // Both lists are in the order of their keys.
+        // All lists are in the order of their keys.
         Ok(by_name(nodes, |node| node.name.as_deref()))
     }
 }

@@ -1,5 +1,7 @@
 //! Earnings as text: one node has a row for each period, and several nodes have a row each.
 
+use std::collections::BTreeMap;
+
 use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, SumStatus};
 
 use crate::text::wrap::text_width;
@@ -22,7 +24,7 @@ const KINDS: [Kind; 4] = [
 pub(super) fn text(answer: &Earnings, width: Option<usize>) -> String {
     let (subject, table, mut remarks) = match answer.nodes.as_slice() {
         [] => ("no nodes".into(), String::new(), Vec::new()),
-        [node] => (label(node, answer), periods_table(answer), Vec::new()),
+        [node] => (label(node, true), periods_table(answer), Vec::new()),
         nodes => {
             let (table, remarks) = nodes_table(answer, width);
             (format!("{} nodes", nodes.len()), table, remarks)
@@ -103,7 +105,12 @@ fn is_doubtful(period: &EarningsPeriod) -> bool {
 
 /// Returns the table and the remarks about it. Periods that do not fit share a column, so each row still adds up.
 fn nodes_table(answer: &Earnings, width: Option<usize>) -> (String, Vec<String>) {
-    let labels: Vec<_> = answer.nodes.iter().map(|node| label(node, answer)).chain(["total".into()]).collect();
+    let mut uses = BTreeMap::<_, usize>::new();
+    for node in &answer.nodes {
+        *uses.entry(&node.name).or_default() += 1;
+    }
+    let labels: Vec<_> =
+        answer.nodes.iter().map(|node| label(node, uses.get(&node.name) == Some(&1))).chain(["total".into()]).collect();
     let count = answer.periods.len();
     let period_column = |(at, period): (usize, &EarningsPeriod)| {
         // The headline has the year.
@@ -142,9 +149,9 @@ fn nodes_table(answer: &Earnings, width: Option<usize>) -> (String, Vec<String>)
 }
 
 /// A node's name. Anybody can choose any name, so a name that two nodes have gets the key too.
-fn label(node: &NodeEarnings, answer: &Earnings) -> String {
+fn label(node: &NodeEarnings, is_name_unique: bool) -> String {
     match &node.name {
-        Some(name) if answer.nodes.iter().filter(|other| other.name == node.name).count() == 1 => field(name),
+        Some(name) if is_name_unique => field(name),
         Some(name) => format!("{}:{}", field(name), short(&node.node)),
         None => short(&node.node),
     }

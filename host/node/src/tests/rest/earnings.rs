@@ -47,6 +47,7 @@ async fn days_are_exact_in_every_zone_after_their_rounds_are_deleted() {
     let nodes = months["nodes"].as_array().unwrap().iter().map(|node| json!([node["name"], node["total"]["points"]]));
     assert_eq!(nodes.collect::<Value>(), json!([["follower-1", 720], ["follower-2", 720]]));
     assert_eq!(months["total"]["rewards"], 1_440);
+    assert_eq!(rig.read(&format!("/v1/earnings?all=true&by=month&to={last}")).await, months);
     assert!(periods(&months).len() <= 2, "months before the first round are left out");
 }
 
@@ -184,6 +185,7 @@ async fn invalid_queries_for_earnings_say_what_is_wrong() {
     for (query, code, detail) in [
         ("by=day".to_owned(), "bad_query", "either `keys` or `owner`"),
         (format!("keys=follower-1&owner={}", id(50)), "bad_query", "either `keys` or `owner`"),
+        ("keys=follower-1&all=true".into(), "bad_query", "`all=true`"),
         ("keys=,".into(), "bad_query", "1 to 1000 nodes"),
         (format!("keys={}", "x,".repeat(1_001)), "bad_query", "1 to 1000 nodes"),
         ("owner=follower-1".into(), "bad_query", "owner: "),

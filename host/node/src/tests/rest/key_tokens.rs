@@ -86,6 +86,7 @@ async fn a_key_reads_about_itself_and_about_nobody_else() {
     let own_earnings = format!("/v1/earnings?owner={}", id(OWNER));
     assert_eq!(get(&owner, &own_earnings).await.ok()["total"]["points"], 10);
     assert_eq!(get(&stranger, &own_earnings).await.code(), "no_token");
+    assert_eq!(get(&owner, "/v1/earnings?all=true").await.code(), "no_token");
     // A name that does not exist gets the same answer as that of another node.
     for other in [id(2).as_str(), "follower-2", "nobody", "treasury"] {
         for (path, _) in reads_about(other).into_iter().filter(|(path, is_own)| *is_own && path.contains(other)) {
