@@ -18,6 +18,9 @@ use crate::options::source::ReadOptions;
 use crate::signed::Signer;
 use crate::text::terminal_width;
 
+/// An offset stands for a zone if it has not changed in this time: three years.
+const STEADY_SECONDS: i64 = 3 * 366 * 86_400;
+
 /// Show what nodes earned, by day or month, and their payouts
 ///
 /// Rewards and compensations are positive, deductions and penalties negative. Claims, payouts and transfers only move
@@ -66,7 +69,7 @@ impl Earnings {
 
     async fn execute(self) -> Result<(), Failure> {
         let (api, nodes) = self.select().await?;
-        let zone = self.tz.clone().unwrap_or_else(local_zone);
+        let zone = self.tz.clone().map_or_else(local_zone, Ok)?;
         let mut route = format!("/v1/earnings?{nodes}&by={}", self.by);
         for (name, value) in [("tz", Some(&zone)), ("from", self.from.as_ref()), ("to", self.to.as_ref())] {
             route.extend(value.map(|value| format!("&{name}={}", query_text(value))));
@@ -101,22 +104,36 @@ impl Earnings {
     }
 }
 
-/// The time zone of this machine, for the API.
-pub fn local_zone() -> String {
-    zone_name(&TimeZone::system(), Timestamp::now())
+/// The time zone of this machine, for the API. A zone that could only be guessed is an error.
+pub fn local_zone() -> Result<String, Failure> {
+    zone_name(TimeZone::try_system().ok().as_ref(), std::env::var("TZ").ok().as_deref(), Timestamp::now())
 }
 
-/// The name of a zone for the API. A zone without a name, such as a copied `/etc/localtime`, is sent as its current offset.
-fn zone_name(zone: &TimeZone, now: Timestamp) -> String {
+/// `zone` is that of the machine if it can be read, and `variable` is the value of `TZ`.
+fn zone_name(zone: Option<&TimeZone>, variable: Option<&str>, now: Timestamp) -> Result<String, Failure> {
+    let Some(zone) = zone else {
+        // A machine without a database of zones may still name one. The super knows the name, or refuses it.
+        let name = variable.map(|name| name.trim_start_matches(':')).filter(|name| !name.is_empty());
+        return Ok(name.unwrap_or("UTC").into());
+    };
     if let Some(name) = zone.iana_name() {
-        return name.into();
+        return Ok(name.into());
     }
-    match zone.to_offset(now).seconds() / 60 {
+    // A zone without a name, such as a copied `/etc/localtime`, can be sent only as an offset.
+    let recently = Timestamp::from_second(now.as_second() - STEADY_SECONDS).unwrap_or(now);
+    let offset = zone.to_offset(now);
+    if zone.to_offset(recently) != offset || zone.following(recently).take(2).any(|change| change.offset() != offset) {
+        return Err(Failure::usage(
+            "the time zone of this machine has no name, and its offset changes",
+            "name the zone with --tz, such as --tz Europe/Berlin or --tz UTC",
+        ));
+    }
+    Ok(match offset.seconds() / 60 {
         0 => "UTC".into(),
         minutes => {
             format!("{}{:02}:{:02}", if minutes < 0 { '-' } else { '+' }, minutes.abs() / 60, minutes.abs() % 60)
         }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -126,10 +143,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zone_without_a_name_is_sent_as_an_offset() {
-        let name = |zone: TimeZone| zone_name(&zone, Timestamp::UNIX_EPOCH);
-        let fixed = |minutes: i32| name(TimeZone::fixed(Offset::from_seconds(minutes * 60).unwrap()));
+    fn a_zone_without_a_name_is_sent_as_an_offset_only_if_that_is_steady() {
+        let name = |zone: TimeZone| zone_name(Some(&zone), None, "2027-04-01T00:00:00Z".parse().unwrap());
+        let fixed = |minutes: i32| name(TimeZone::fixed(Offset::from_seconds(minutes * 60).unwrap())).unwrap();
         assert_eq!([fixed(330), fixed(-210), fixed(-30), fixed(0)], ["+05:30", "-03:30", "-00:30", "UTC"]);
-        assert_eq!([name(TimeZone::UTC), name(TimeZone::unknown())], ["UTC", "UTC"]);
+        assert_eq!([name(TimeZone::UTC).unwrap(), name(TimeZone::unknown()).unwrap()], ["UTC", "UTC"]);
+        let with_summer = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        assert!(name(with_summer).unwrap_err().hint.unwrap().contains("--tz"));
+    }
+
+    #[test]
+    fn a_zone_that_this_machine_cannot_read_is_left_to_the_super() {
+        let name = |variable| zone_name(None, variable, Timestamp::UNIX_EPOCH).unwrap();
+        assert_eq!([Some(":Europe/Berlin"), Some(""), None].map(name), ["Europe/Berlin", "UTC", "UTC"]);
     }
 }

@@ -87,12 +87,18 @@ impl Close {
         if self.all_rows { usize::MAX } else { PREVIEW_ROWS }
     }
 
+    /// The time zone of the cut-off. A time has its own offset, and needs none.
+    fn zone(&self) -> Result<Option<String>, Failure> {
+        let is_date = self.until.as_deref().is_some_and(|until| api::text::parse_time(until.trim()).is_none());
+        if is_date && self.tz.is_none() { local_zone().map(Some) } else { Ok(self.tz.clone()) }
+    }
+
     async fn preview_and_close(&self, api: &ApiClient) -> Result<Value, Failure> {
         let body = ClosePayoutBody {
             name: self.name.clone(),
             minimum: self.minimum,
             until: self.until.clone(),
-            tz: self.until.as_ref().map(|_| self.tz.clone().unwrap_or_else(local_zone)),
+            tz: self.zone()?,
             rate: self.rate.clone(),
             budget: self.budget.clone(),
             decimals: self.decimals,
@@ -102,7 +108,12 @@ impl Close {
             reason: self.reason.clone().unwrap_or_default(),
         };
         let answer = api.send(Method::POST, ROUTE, &body).await?;
-        let Some(preview) = decode::<PayoutAnswer>(&answer)?.preview.filter(|_| !self.dry_run) else {
+        let preview = decode::<PayoutAnswer>(&answer)?.preview;
+        if let (Some(_), Some(zone), None) = (&preview, &body.tz, &self.tz) {
+            let text = format!("the period ends at midnight in {zone}, this machine's time zone; --tz names another");
+            self.confirm.preview(self.connection.output, &sentence(&text, 0))?;
+        }
+        let Some(preview) = preview.filter(|_| !self.dry_run) else {
             return Ok(answer);
         };
         self.confirm.preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
