@@ -15,7 +15,7 @@ use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
 use serde::Serialize;
 
 use self::files::Written;
-use self::prices::{Prices, has_points};
+use self::prices::{Prices, add_payout, has_points};
 use super::merkle::MerkleFile;
 use super::sheet::{Table, lines_of, safe_files};
 use super::{known_pairs, payout_name, rows};
@@ -147,7 +147,7 @@ impl Export {
         let prices = self.prices(&payouts)?;
         let mut sheet = Sheet::new(prices.decimals);
         let mut add = |rows: &rows::Rows, price: Option<&Price>| {
-            sheet.add(&rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
+            add_payout(&mut sheet, &rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
         };
         for (earlier, price) in payouts.iter().zip(&prices.each) {
             if earlier.number < payout.number && has_points(earlier) {
@@ -161,6 +161,8 @@ impl Export {
         let Contents { files, root, left_out } = self.contents(&sheet, has_price)?;
         let Written { files, removed } = self.write(&files)?;
         let tokens = |units| sheet.decimals.format(units);
+        let budget = price.filter(|price| price.budget().is_some());
+        let budget = budget.map(|price| sheet.decimals.parse(&price.value)).transpose().map_err(too_large)?;
         let report = Report {
             name: payout.name,
             digest: payout.digest,
@@ -169,7 +171,7 @@ impl Export {
             returned_points: payout.returned.points,
             amount: tokens(sheet.last.amount),
             decimals: sheet.decimals.get(),
-            remainder: price.and_then(Price::budget).map(|budget| tokens(budget.saturating_sub(sheet.last.amount))),
+            remainder: budget.map(|budget| tokens(budget.saturating_sub(sheet.last.amount))),
             rounded_to_zero: sheet.lines.values().filter(|line| line.nodes > 0 && line.last.amount == 0).count(),
             cumulative_amount: self.cumulative.then(|| tokens(sheet.cumulative.amount)),
             root,
@@ -194,6 +196,9 @@ impl Export {
                 .then_some("the payout has no price, so a point is one token; --budget gives it one"),
             (prices.lacks_decimals && (has_price || self.format == FileFormat::Merkle))
                 .then_some("without --decimals, a token is the smallest unit; euros have 2 decimals, and ether has 18"),
+            prices.each.iter().flatten().any(|price| price.decimals != prices.decimals).then_some(
+                "the payouts have different decimals, so amounts were converted; check that all paid in the same token",
+            ),
         ];
         warnings.into_iter().flatten()
     }

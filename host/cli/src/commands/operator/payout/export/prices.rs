@@ -2,11 +2,12 @@
 
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
-use kernel::points::amounts::{Basis, Decimals, Price};
+use kernel::points::amounts::{AmountError, Basis, Decimals, Due, Price, Sheet};
+use kernel::points::payout::PayoutRow;
 
 use super::Export;
 
-/// The prices of an export, all with the same decimals.
+/// The prices of an export. In a cumulative one, a stored price may have other decimals than the export.
 #[derive(Debug)]
 pub struct Prices {
     pub decimals: Decimals,
@@ -27,15 +28,29 @@ impl Export {
         let paying = payouts.iter().rev().filter(|payout| has_points(payout));
         let named = self.decimals.or_else(|| paying.chain(payouts.last()).find_map(|payout| payout.terms.decimals));
         let decimals = Decimals::new(named.unwrap_or(0));
+        let stored: Vec<u8> = payouts.iter().filter(|it| has_points(it)).filter_map(|it| it.terms.decimals).collect();
+        // Only the operator knows whether the token has the larger number of decimals, and a guess would move money.
+        if let Some(most) = stored.iter().max().filter(|most| self.decimals.is_none() && **most > decimals.get()) {
+            return Err(Failure::usage(
+                format!("an earlier payout has {most} decimals, and a later one has {}", decimals.get()),
+                format!("name those of the token: add --decimals {most} or --decimals {}", decimals.get()),
+            ));
+        }
+        let is_stored = stored.contains(&decimals.get());
         let (mut each, mut lacking) = (Vec::new(), Vec::new());
         for (payout, budget) in payouts.iter().zip(self.budgets(payouts)?) {
             let is_last = each.len() + 1 == payouts.len();
             let option = if is_last { "--budget ".into() } else { format!("--earlier-budget {}=", payout.name) };
             let given = budget.map(|tokens| parse_budget(&option, tokens, decimals)).transpose()?;
+            // The exported payout must not lose digits.
+            let is_convertible =
+                |own: Decimals| is_stored && has_points(payout) && (!is_last || own.get() < decimals.get());
+            let is_usable = |stored: &Price| {
+                (stored.decimals == decimals || is_convertible(stored.decimals))
+                    && given.as_ref().is_none_or(|it| (it.basis, &it.value) == (stored.basis, &stored.value))
+            };
             let price = match stored_price(&payout.terms) {
-                Some(stored) if stored.decimals == decimals && given.as_ref().is_none_or(|it| *it == stored) => {
-                    Some(stored)
-                }
+                Some(stored) if is_usable(&stored) => Some(stored),
                 Some(stored) if has_points(payout) => return Err(conflict(payout, &stored, decimals)),
                 Some(_) | None => given,
             };
@@ -71,6 +86,35 @@ impl Export {
     }
 }
 
+/// Adds a payout to a sheet. Its amounts are rounded with its own decimals, as owners see them, and then converted.
+pub fn add_payout(
+    sheet: &mut Sheet,
+    rows: &[PayoutRow],
+    price: Option<&Price>,
+    is_returned: impl Fn(usize) -> bool,
+) -> Result<(), AmountError> {
+    let Some(own) = price.map(|price| price.decimals).filter(|own| *own != sheet.decimals) else {
+        return sheet.add(rows, price, is_returned);
+    };
+    let mut part = Sheet::new(own);
+    part.add(rows, price, is_returned)?;
+    // An empty payout clears the figures of the previous one.
+    sheet.add(&[], None, |_| false)?;
+    let (from, to) = (own.token(), sheet.decimals.token());
+    for (address, added) in part.lines {
+        let Due { points, amount } = added.last;
+        let amount = if to > from { amount.checked_mul(to / from) } else { Some(amount / (from / to)) };
+        let amount = amount.ok_or(AmountError::TooLarge)?;
+        let line = sheet.lines.entry(address).or_default();
+        line.nodes = added.nodes;
+        for sum in [&mut line.last, &mut line.cumulative, &mut sheet.last, &mut sheet.cumulative] {
+            let sums = sum.points.checked_add(points).zip(sum.amount.checked_add(amount));
+            (sum.points, sum.amount) = sums.ok_or(AmountError::TooLarge)?;
+        }
+    }
+    Ok(())
+}
+
 fn stored_price(terms: &PayoutTerms) -> Option<Price> {
     let rate = terms.rate.clone().map(|rate| (Basis::Rate, rate));
     let (basis, value) = rate.or_else(|| Some((Basis::Budget, terms.budget.clone()?)))?;
@@ -93,8 +137,8 @@ fn conflict(payout: &PayoutView, stored: &Price, decimals: Decimals) -> Failure 
     Failure::usage(
         format!("the payout {name} was closed with {option} {value} --decimals {own}, and this export has {other}"),
         format!(
-            "an export needs no option for a stored price, and adds only payouts with equal decimals; if that price \
-             is wrong and unpaid, run `pingward payout return {name}` and close another payout"
+            "leave out the option, because the price is stored; if that price is wrong and unpaid, run \
+             `pingward payout return {name}` and close another payout"
         ),
     )
 }

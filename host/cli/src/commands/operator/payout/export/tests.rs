@@ -1,5 +1,8 @@
 use api::view::{MembersAndPoints, PayoutView};
 use clap::{Command, FromArgMatches as _};
+use kernel::points::amounts::{Basis, Decimals};
+use kernel::points::payout::PayoutRow;
+use kernel::{NodeId, Points};
 
 use super::super::sheet::SAFE_HEADER;
 use super::super::sheet::tests::{FIRST, SECOND, add, sheet};
@@ -53,6 +56,22 @@ fn a_cumulative_tree_has_the_addresses_of_earlier_payouts() {
     assert_eq!(tree["tree"][0], root.unwrap());
 }
 
+#[test]
+fn a_payout_with_other_decimals_is_rounded_as_it_was_paid_and_then_converted() {
+    let address = PayoutAddress::parse(FIRST).unwrap();
+    let (node, name) = (NodeId([1; 32]), String::new());
+    let rows =
+        [PayoutRow { node, name, owner: None, address: address.clone(), points: Points(3), points_before: None }];
+    let mut sheet = Sheet::new(Decimals::new(2));
+    for (rate, decimals, last, cumulative) in [("0.5", 0, 100, 100), ("0.5", 2, 150, 250), ("0.111", 6, 33, 283)] {
+        let price = Price::new(Basis::Rate, rate, Decimals::new(decimals)).unwrap();
+        add_payout(&mut sheet, &rows, Some(&price), |_| false).unwrap();
+        let line = sheet.lines[&address];
+        assert_eq!((line.nodes, line.last.amount, line.cumulative.amount), (1, last, cumulative));
+        assert_eq!((sheet.last, sheet.cumulative), (line.last, line.cumulative));
+    }
+}
+
 /// The value of each price; `-` for none.
 fn prices(options: &str, payouts: &[PayoutView]) -> Result<String, Failure> {
     let each = export(&format!("--cumulative {options}")).prices(payouts)?.each;
@@ -89,7 +108,13 @@ fn a_stored_price_needs_no_option_and_yields_to_none() {
         assert!(prices(options, &payouts).unwrap_err().message.contains("was closed with"), "{options}");
     }
     payouts[0].terms.decimals = Some(0);
-    assert!(prices("", &payouts).unwrap_err().message.contains("--decimals 0, and this export has 2"));
+    assert_eq!(prices("", &payouts).unwrap(), "100 0.25");
+    assert!(prices("--decimals 0", &payouts).unwrap_err().message.contains("--decimals 2, and this export has 0"));
+    payouts[0].terms.decimals = Some(6);
+    assert!(prices("", &payouts).unwrap_err().hint.unwrap().ends_with("--decimals 6 or --decimals 2"));
+    for options in ["--decimals 6", "--decimals 2"] {
+        assert_eq!(prices(options, &payouts).unwrap(), "100 0.25");
+    }
     payouts[0].returned = MembersAndPoints { members: 2, points: 30 };
     assert_eq!(prices("", &payouts).unwrap(), "- 0.25", "a mistake that was returned is no obstacle");
 }
