@@ -17,7 +17,7 @@ use crate::options::owner::{RequestOptions, Validity};
 use crate::options::source::{PageOptions, ReadOptions};
 use crate::read::nodes::nodes_text;
 use crate::signed::Signer;
-use crate::text::{field, note, short};
+use crate::text::{field, note, pluralize, short};
 use crate::{block_on, renaming};
 
 /// Set a node's payout address or owner key, or replace its key
@@ -102,7 +102,9 @@ impl SetOwner {
         };
         owner.require_owner().map_err(with_hint)?;
         if !sign.is_sign_only() {
-            self.confirm.ask(&format!("Give {} to {new_key}? Only that key can give it back.", owner.name()))?;
+            let points = unpaid_text(owner.detail.as_ref().and_then(|detail| detail.earned));
+            self.confirm
+                .ask(&format!("Give {} to {new_key}? Only that key can give it back.{points}", owner.name()))?;
         }
         let Some(answer) = owner.send(Some(new_owner), payload).await.map_err(with_hint)? else { return Ok(()) };
         owner.output().show(&answer, owner_text)?;
@@ -114,6 +116,16 @@ impl SetOwner {
         }
         Ok(())
     }
+}
+
+/// The sentences of the question about the node's earned points. `earned` is `None` if they cannot be read.
+fn unpaid_text(earned: Option<i64>) -> String {
+    let points = match earned {
+        Some(..=0) => return String::new(),
+        Some(points) => pluralize(&points, "unpaid point", "unpaid points"),
+        None => "all unpaid points".into(),
+    };
+    format!(" The new owner also gets {points}. If that is somebody else, first claim them or wait for a payout.")
 }
 
 fn ownership(node: &NodeView) -> Ownership {
@@ -245,5 +257,17 @@ impl OwnedNodes {
         self.source
             .show_sorted_from(self.source.api()?.reading_as(&owner), &route, (&self.page, self.sort.as_deref()), text)
             .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_question_about_a_new_owner_names_the_unpaid_points() {
+        assert!(unpaid_text(Some(650)).contains("also gets 650 unpaid points."));
+        assert!(unpaid_text(None).contains("also gets all unpaid points."));
+        assert_eq!(unpaid_text(Some(0)), "");
     }
 }
