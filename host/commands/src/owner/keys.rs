@@ -173,8 +173,7 @@ pub struct ReplaceKey {
 
 impl ReplaceKey {
     async fn execute(self) -> Result<(), Failure> {
-        let (sign, api) = (&self.request.sign, self.request.api()?);
-        let signer = sign.signer(&self.owner_key)?;
+        let (sign, (api, signer)) = (&self.request.sign, self.request.signer(Some(&self.owner_key))?);
         let (owner_key, node) = (signer.id(), sign.resolve(&api, &self.node).await?);
         let owner = self.request.connect(api, signer, node).await?;
         if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none()) {
