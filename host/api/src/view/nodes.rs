@@ -545,4 +545,7 @@ pub struct Removed {
     pub removed: u64,
     /// Number of members that can still be removed. One request removes at most 10,000.
     pub remaining: u64,
+    /// The earned points of those members. A removal moves them to wallets, which no payout covers.
+    #[serde(default)]
+    pub remaining_points: Option<i64>,
 }

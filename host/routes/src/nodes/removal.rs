@@ -43,12 +43,15 @@ pub async fn remove_absent(
     JsonBody(body): JsonBody<RemoveAbsentBody>,
 ) -> Result<ChangeResponse<Removed>, Problem> {
     let days = body.absent_days;
-    let count = move |state: &Cluster| state.absent_members(days).count() as u64;
-    let (removed, remaining) = if body.dry_run {
+    let count = move |state: &Cluster| {
+        let earned = state.absent_members(days).filter_map(|node| Some(state.members.get(&node)?.hot.earned.0));
+        earned.fold((0_u64, 0_i64), |(members, points), earned| (members + 1, points.saturating_add(earned)))
+    };
+    let (removed, (remaining, points)) = if body.dry_run {
         (0, app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body)
     } else {
         let operation = Operation::RemoveAbsentMembers { days };
         (apply_change(&app, by, body.reason, operation).await?.1.changed, app.read_changed(count).await?)
     };
-    Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining }))
+    Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining, remaining_points: Some(points) }))
 }

@@ -11,6 +11,7 @@ async fn an_operator_removes_members_that_left() {
     assert_eq!(rig.operate("DELETE", &path, &reason).await.code(), "unsupported");
     rig.raise_level().await;
     assert_eq!(rig.operate("DELETE", &path, &reason).await.code(), "not_removable", "it is in the queue");
+    rig.settle(&[]).await;
     for n in [1, 2] {
         rig.propose(Command::Leave(Leave { node: key(n).id(), now_ms: rig.group.now_ms() })).await;
     }
@@ -19,15 +20,15 @@ async fn an_operator_removes_members_that_left() {
     }
     let preview = json!({ "absent_days": 0, "dry_run": true });
     let preview = rig.operate("POST", "/v1/nodes/remove", &preview).await.json();
-    assert_eq!(preview, json!({ "removed": 0, "remaining": 2 }));
+    assert_eq!(preview, json!({ "removed": 0, "remaining": 2, "remaining_points": 20 }));
     let month = rig.operate("POST", "/v1/nodes/remove", &json!({ "absent_days": 30 })).await.json();
-    assert_eq!(month, json!({ "removed": 0, "remaining": 0 }));
+    assert_eq!(month, json!({ "removed": 0, "remaining": 0, "remaining_points": 0 }));
 
     assert_eq!(rig.operate("DELETE", &path, &reason).await.json(), json!({ "changed": 1 }));
     assert_eq!(rig.get(&path).await.code(), "unknown_node");
     let rest = json!({ "absent_days": 0, "reason": "cleaning up" });
     let removed = rig.operate("POST", "/v1/nodes/remove", &rest).await.json();
-    assert_eq!(removed, json!({ "removed": 1, "remaining": 0 }));
+    assert_eq!(removed, json!({ "removed": 1, "remaining": 0, "remaining_points": 0 }));
     let followers = rig.read("/v1/nodes?role=follower").await;
     let names: Vec<_> = followers["nodes"].as_array().unwrap().iter().map(|node| node["name"].clone()).collect();
     assert_eq!(names, ["follower-3"]);
