@@ -156,8 +156,13 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
         let purged = |metrics: &openraft::RaftMetrics<Types>| metrics.purged.is_some_and(|place| place.index > 100);
         raft.wait(Some(Duration::from_secs(20))).metrics(purged, "the log is purged").await.unwrap();
         raft.shutdown().await.unwrap();
+        let store = Arc::downgrade(machine.store());
         drop((raft, machine));
         end.wait().await;
+        // The task that applies entries ends after the shutdown has returned.
+        while store.strong_count() > 0 {
+            tokio::task::yield_now().await;
+        }
     }
 }
 
