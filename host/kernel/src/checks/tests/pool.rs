@@ -155,9 +155,9 @@ fn a_mirror_that_moves_while_the_origin_is_stopped_does_not_keep_its_old_address
 fn services_that_never_passed_have_no_common_cause_and_hide_none() {
     let mut world = World::with_checks("enforce", "ABCDEF");
     world.measure_times();
-    world.change_meta(|meta| meta.settings.moves_min = 6);
-    let struck = [(); 4].map(|()| world.struck_by(NOT_FOUND, "--xxxx"));
-    assert_eq!(struck.last().unwrap(), "CDEF");
+    world.check_round("ppvvvv");
+    let struck = [(); 3].map(|()| world.struck_by(NOT_FOUND, "--xxxx"));
+    assert_eq!(struck, ["", "", "CDEF"], "suspect: {}", world.state.meta.suspect);
     let (stale, wrong) = (measured(AGE, 31), NOT_FOUND.into());
     world.struck([stale, stale, wrong, wrong, wrong, wrong]);
     assert_eq!(world.pooled(), "AB");
