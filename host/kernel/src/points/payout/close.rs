@@ -98,7 +98,7 @@ pub enum PayoutPlan {
     New(Payout, Vec<PayoutRow>),
 }
 
-/// A row whose address is not that of its member's row in the last payout.
+/// A row whose address is not the one at which its member was last paid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressChange {
     pub position: usize,
@@ -147,7 +147,7 @@ impl State {
         Some(hasher.finish())
     }
 
-    /// The rows of a plan whose address differs from the last payout, which had `last_rows`.
+    /// The rows of a plan whose address differs from that in `last_rows`, which has each member's last paid row.
     pub fn address_changes(&self, rows: &[PayoutRow], last_rows: &[PayoutRow]) -> Vec<AddressChange> {
         let last: BTreeMap<_, _> = last_rows.iter().map(|row| (self.latest_key(&row.node), &row.address)).collect();
         let change = |(position, row): (usize, &PayoutRow)| {
