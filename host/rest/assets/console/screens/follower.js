@@ -34,11 +34,11 @@ const COMMANDS = {
 const NOT_ADMITTED = ["not_invited", "unknown_invitation", "used_invitation"];
 const KEY_REFUSED = ["expelled", "key_replaced"];
 
+const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
+
 /** A failed check is shown as such, also if it was excused. */
-function factsOf({ presence, checks }) {
-  const hasFailed = checks?.mode === "enforce" && checks.outcome === "failed";
-  return hasFailed ? { condition: "down", observation: "failed_check" } : { condition: presence ?? "unobserved" };
-}
+const factsOf = (event) =>
+  isDownByCheck(event) ? { condition: "down", observation: "failed_check" } : { condition: event.presence ?? "unobserved" };
 
 /** A link to a screen of the super; null unless a super has announced a web address. */
 const superLink = ({ super_url: url }, screen, text) =>
