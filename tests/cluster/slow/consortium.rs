@@ -159,7 +159,7 @@ fn run_only_approved_policies(lab: &mut Lab) {
     assert!(config.contains(section), "{config}");
     std::fs::write(file, config.replace(section, &format!("{section}config = {{ points_per_round = 999 }}\n")))
         .unwrap();
-    lab.wait_for_log("super-2", "waiting for approvals");
+    lab.wait_for_log("super-2", "has 0 of 2 approvals");
     lab.wait_for_rounds(3);
     let slot = &lab.json("pingward policy list")["slots"]["reward"];
     assert!(slot["active"]["digest"] == digest && slot["scheduled"].is_null(), "{slot}");
