@@ -160,6 +160,7 @@ mod tests {
     #[test]
     fn the_alert_names_a_policy_that_was_replaced_and_its_limit() {
         let mut state = State::default();
+        state.meta.level = kernel::FeatureLevel::SEVEN;
         state.slots[0].row.failures = Some(vec![PolicyFailure {
             policy: Digest([0xab; 32]),
             name: "daily".into(),
