@@ -10,10 +10,10 @@
 mod snapshots;
 
 use std::collections::VecDeque;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use std::{io, mem};
 
 use kernel::time::clock::StateTime;
 use kernel::{ClusterEvent, Command, LogIndex, Outcome, Rejection, Reply, RoundId, RowWrite, SharedRows, State};
@@ -365,8 +365,16 @@ impl Shared {
                     Ok(Reply::Done)
                 }
                 EntryPayload::Normal(Proposal(command)) => {
+                    // History depends on the level of each command, so the store gets the rows on both sides of a change.
+                    let raises_level = matches!(*command, Command::RaiseLevel(_));
+                    if raises_level {
+                        update.state().write_shared(mem::take(&mut shared), &mut writes);
+                    }
                     let outcome = self.apply_command(update.state(), LogIndex(at.index), &command, &mut shared);
                     writes.extend(outcome.writes);
+                    if raises_level {
+                        update.state().write_shared(mem::take(&mut shared), &mut writes);
+                    }
                     if !outcome.events.is_empty() && self.log.is_live(at) {
                         events.extend(outcome.events);
                     }

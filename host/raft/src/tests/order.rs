@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex};
 
 use kernel::round::Report;
-use kernel::{Answer, ClusterEvent, Command, LogIndex, RoundId, Settle, SlotDecision, Term};
+use kernel::{Answer, ClusterEvent, Command, FeatureLevel, LogIndex, RoundId, Settle, SlotDecision, Term};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};
 use store::lossy::{Failure, LossyDisk, Power};
@@ -155,6 +155,26 @@ fn settle(round: u64) -> Command {
         engine: "none".into(),
         state_index: LogIndex(1),
     }))
+}
+
+#[tokio::test]
+async fn the_daily_sums_do_not_depend_on_which_entries_are_applied_together() {
+    let raise = kernel::testing::raise_level(FeatureLevel::SIX, 0);
+    let commands = [create_cluster(), settle(1), settle(2), raise, settle(3)];
+    let entries = (0..).zip([None].into_iter().chain(commands.map(Some))).map(|(index, command)| {
+        let payload = command.map_or(EntryPayload::Blank, |command| EntryPayload::Normal(command.into()));
+        RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
+    });
+    let entries: Vec<_> = entries.collect();
+    for together in 1..=entries.len() {
+        let mut opened = Disks::memory().start(BlockingMode::Inline);
+        for batch in entries.chunks(together) {
+            let batch = batch.iter().map(|entry| Ok((entry.clone(), None)));
+            opened.machine.apply(tokio_stream::iter(batch)).await.unwrap();
+        }
+        let days = opened.machine.store().presence_days().unwrap();
+        assert_eq!(days.iter().map(|day| day.rounds).sum::<u64>(), 1, "{together} together");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
