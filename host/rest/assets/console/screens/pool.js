@@ -17,7 +17,7 @@ const MIN_GAP_MS = 1_000;
 const FORMATS = { json: "JSON", http_sd: "Prometheus (http_sd)", lines: "One address per line" };
 const FILE_NAMES = { json: "pool.json", http_sd: "pool-targets.json", lines: "pool.txt" };
 const COLUMNS = {
-  Node: (entry) => html`${nodeLink(entry)} ${entry.old && html`<span class="badge warn">old</span>`}`,
+  Node: (entry) => html`${nodeLink(entry)}${entry.old && html`${" "}<span class="badge warn">old</span>`}`,
   Endpoint: (entry) => code(entry.address + (entry.path ?? "")),
   "Server name": (entry) => entry.server_name ?? NONE,
   Class: (entry) => entry.class,
