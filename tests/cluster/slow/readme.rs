@@ -75,6 +75,20 @@ fn write_config(file: &Path, lines: &[String]) {
     std::fs::write(file, format!("{head}{section}\n{}\n", tail.join("\n"))).unwrap();
 }
 
+/// Puts the sections of a `toml` block into a config file, in place of those with the same names.
+fn replace_sections(file: &Path, lines: &[String]) {
+    let text = std::fs::read_to_string(file).unwrap();
+    let mut is_replaced = false;
+    let kept = text.lines().filter(|line| {
+        if line.starts_with('[') {
+            is_replaced = lines.iter().any(|other| other == line);
+        }
+        !is_replaced
+    });
+    let all: Vec<&str> = kept.chain(lines.iter().map(String::as_str)).collect();
+    std::fs::write(file, all.join("\n") + "\n").unwrap();
+}
+
 /// Prepares for a command: does what the page asks the user to do first, and waits until the command can succeed.
 fn prepare_for(shell: &mut Shell, line: &str) {
     if line.starts_with("pingward claim") {
@@ -226,6 +240,13 @@ fn all_commands_in_the_docs_work() {
                 shell.run_ok("cp follower-1/node.toml follower-1/example.toml");
                 write_config(&sandbox.path().join("lab/follower-1/example.toml"), &block.lines);
                 shell.run_ok("pingward config check follower-1/example.toml");
+                continue;
+            }
+            "toml" if block.lines.iter().any(|line| line.contains("builtin:")) => {
+                // The later commands expect the default policies.
+                shell.run_ok("cp super-1/node.toml super-1/example.toml");
+                replace_sections(&sandbox.path().join("lab/super-1/example.toml"), &block.lines);
+                shell.run_ok("pingward config check super-1/example.toml");
                 continue;
             }
             "toml" => {

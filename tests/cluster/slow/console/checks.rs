@@ -132,7 +132,7 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.confirm("It replaces check-http", "a mistake");
 
     tab.open(api, "");
-    tab.see(".notice", "Nearly all checks of a super fail at once");
+    tab.see(".notice", "listed services fail together");
     tab.click(".notice a", "Show the reasons");
     tab.see(ROW, MARKUP);
     tab.open(api, "pool");
