@@ -43,9 +43,10 @@ fn assert_new_features_are_refused(site: &Site, service: &WebServer) {
         "nodes expel old --reason test --yes",
     ];
     let five = checks.into_iter().chain(access).chain(["payout close first --yes"]);
-    let has_five = get(&site.api, "/v1/status")["feature_level"].as_u64() >= Some(FeatureLevel::FIVE.0.into());
     let six = ["payout close first --rate 0.5 --decimals 2 --yes", "cluster set payouts.addresses ethereum --yes"];
-    for line in five.filter(|_| !has_five).chain(six) {
+    let level = get(&site.api, "/v1/status")["feature_level"].as_u64();
+    let lacks = |needed: FeatureLevel| level < Some(needed.0.into());
+    for line in five.filter(|_| lacks(FeatureLevel::FIVE)).chain(six.into_iter().filter(|_| lacks(FeatureLevel::SIX))) {
         // While the group elects a leader, the answer is another error.
         until(&format!("`{line}` to ask for an upgrade"), || {
             run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1.contains("update all supers").then_some(())
