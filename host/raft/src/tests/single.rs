@@ -156,11 +156,11 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
         let purged = |metrics: &openraft::RaftMetrics<Types>| metrics.purged.is_some_and(|place| place.index > 100);
         raft.wait(Some(Duration::from_secs(20))).metrics(purged, "the log is purged").await.unwrap();
         raft.shutdown().await.unwrap();
-        let store = Arc::downgrade(machine.store());
+        let store = Arc::clone(machine.store());
         drop((raft, machine));
         end.wait().await;
-        // The task that applies entries ends after the shutdown has returned.
-        while store.strong_count() > 0 {
+        // The task that applies entries ends after the shutdown has returned. The file must close here, not there.
+        while Arc::strong_count(&store) > 1 {
             tokio::task::yield_now().await;
         }
     }
