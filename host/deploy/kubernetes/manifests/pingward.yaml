@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.8.0
   annotations:
-    checksum/pod: "40e8e07eed720c6069dd3012b3e6c21962d67c17832dce65ede8abfa13431b4a"
+    checksum/pod: "f78185dad3a985b208f35b3371400c01d083be3533128f9e9feb5202afe9b1a4"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
