@@ -90,5 +90,7 @@ named_enum! {
         PriceNotKept = "price_not_kept",
         SameAddress = "same_address",
         OtherOwner = "other_owner",
+        Requested = "requested",
+        ChangedRows = "changed_rows",
     }
 }

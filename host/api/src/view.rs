@@ -47,7 +47,9 @@ mod validators;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use alert_codes::{AlertCode, AlertScope};
-pub use approvals::{ApprovalsView, ApproverView, ApproversView, ChangeRequestView, PolicyApproved};
+pub use approvals::{
+    ApprovalsView, ApproverView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved,
+};
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
@@ -94,7 +96,7 @@ pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
     ReliabilityView, UptimeShare, UptimeView,
 };
-pub use restore::{ChangesAfterBackup, RestoreStatus, RestoreView};
+pub use restore::{ChangeAfterBackup, ChangesAfterBackup, RestoreStatus, RestoreView};
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;

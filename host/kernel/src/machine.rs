@@ -1,5 +1,6 @@
 //! The replicated state machine: a [`command`] changes the [`state`], and yields an [`outcome`].
 
+pub mod attachment;
 pub mod canonical;
 pub mod command;
 pub mod divergence;

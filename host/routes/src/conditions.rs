@@ -2,8 +2,8 @@
 
 use api::problem::{Code, Problem};
 use axum::extract::FromRequestParts;
+use axum::http::header;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use kernel::{Digest, FeatureLevel, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
@@ -18,22 +18,20 @@ use crate::response::ReadResponse;
 pub struct Tagged<T> {
     read: ReadResponse<T>,
     tag: Option<Tag>,
-    unchanged: bool,
+    known: IfNoneMatch,
 }
 
 impl<T> Tagged<T> {
     /// A response that the tag covers completely. It is empty with status 304 if the client has the same tag.
     pub fn cacheable(read: ReadResponse<(impl Into<Tag>, T)>, known: &IfNoneMatch) -> Self {
         let (tag, read) = read.split();
-        let tag = tag.into();
-        let unchanged = known.has(&tag);
-        Self { read, tag: Some(tag), unchanged }
+        Self { read, tag: Some(tag.into()), known: known.clone() }
     }
 
     /// A response with values that the tag does not cover. It is always sent completely.
     pub fn uncached(read: ReadResponse<(Option<impl Into<Tag>>, T)>) -> Self {
         let (tag, read) = read.split();
-        Self { read, tag: tag.map(Into::into), unchanged: false }
+        Self { read, tag: tag.map(Into::into), known: IfNoneMatch::default() }
     }
 }
 
@@ -42,18 +40,11 @@ where
     ReadResponse<T>: IntoResponse,
 {
     fn into_response(self) -> Response {
-        let mut response = self.read.into_response();
-        if self.unchanged {
-            let (mut parts, _) = response.into_parts();
-            parts.status = StatusCode::NOT_MODIFIED;
-            parts.headers.remove(header::CONTENT_TYPE);
-            parts.headers.remove(header::CONTENT_LENGTH);
-            response = Response::from_parts(parts, axum::body::Body::empty());
+        let response = self.read.into_response();
+        match self.tag {
+            Some(tag) => tag.respond(&self.known, response),
+            None => response,
         }
-        if let Some(value) = self.tag.and_then(|tag| HeaderValue::from_str(tag.as_str()).ok()) {
-            response.headers_mut().insert(header::ETAG, value);
-        }
-        response
     }
 }
 

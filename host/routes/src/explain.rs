@@ -122,6 +122,8 @@ struct Background {
     has_points: bool,
     /// Whether the cluster has made payouts, and the member has no address for them.
     lacks_payout_address: bool,
+    /// Whether payouts accept only addresses of Ethereum.
+    needs_ethereum: bool,
 }
 
 /// Explains a round for a member. Without `round`, this is the round in which it was warned, suspended or banned; for
@@ -184,7 +186,8 @@ pub fn explain(
         is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
         enforces_checks: state.check_mode() == CheckMode::Enforce,
         has_points: member.hot.earned.0 > 0,
-        lacks_payout_address: !state.payouts.is_empty() && member.payout_address().is_none(),
+        lacks_payout_address: state.makes_payouts() && state.accepted_address(&member).is_none(),
+        needs_ethereum: state.needs_ethereum(),
     });
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));

@@ -11,8 +11,8 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner, pasts,
-    payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
+    answered, attachment, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner,
+    pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -35,6 +35,7 @@ pub(crate) enum Row {
     Batch(u64),
     Contents(u64),
     Answered(LogIndex),
+    Attachment(LogIndex),
     Payout(u32),
 }
 
@@ -200,6 +201,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
         RowWrite::Contents(number, _) => Some(Row::Contents(*number)),
         RowWrite::Answered(index, _) => Some(Row::Answered(*index)),
+        RowWrite::Attachment(index, _) => Some(Row::Attachment(*index)),
         RowWrite::Payout(row) => Some(Row::Payout(row.number)),
         RowWrite::Round(_)
         | RowWrite::Move(_)
@@ -231,6 +233,7 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         RowWrite::Batch(number, row) => batch::write(transaction, *number, row.as_deref()),
         RowWrite::Contents(number, row) => contents::write(transaction, *number, row.as_deref()),
         RowWrite::Answered(index, row) => answered::write(transaction, *index, row.as_ref()),
+        RowWrite::Attachment(index, row) => attachment::write(transaction, *index, row.as_deref()),
         RowWrite::Payout(row) => payout::write(transaction, row),
         RowWrite::Round(_)
         | RowWrite::Move(_)
@@ -276,6 +279,7 @@ fn write_history_row(
         | RowWrite::Validators(_)
         | RowWrite::Batch(..)
         | RowWrite::Contents(..)
+        | RowWrite::Attachment(..)
         | RowWrite::Answered(..) => {}
     }
     Ok(0)

@@ -23,9 +23,9 @@ use crate::rows::last_applied::{self, LastApplied, LogPosition};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, hot, meta};
 use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
-    ANSWERED, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS, ENTRIES,
-    ENTRY_PIECES, HOT, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMBER_PRESENCE, MEMORY, META,
-    MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES,
+    ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
+    ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMBER_PRESENCE, MEMORY,
+    META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES,
     PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS,
     VALIDATORS, WALLETS,
 };
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 38] = [
+const TABLES: [Table; 39] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -89,6 +89,7 @@ const TABLES: [Table; 38] = [
     Table::Numbered(KEYFRAME_PIECES),
     Table::Numbered(PRESENCE),
     Table::Numbered(MEMBER_PRESENCE),
+    Table::Numbered(ATTACHMENTS),
 ];
 
 #[derive(Clone, Copy)]
@@ -230,7 +231,7 @@ impl Store {
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
         // Without rows, these tables add nothing: supers of earlier releases lack them, and must get the same digest.
-        for table in [ANSWERED, PASTS, PAYOUTS] {
+        for table in [ANSWERED, PASTS, PAYOUTS, ATTACHMENTS] {
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
         Ok(digest.finish())

@@ -55,6 +55,8 @@ pub(crate) const PASTS: U64Table = TableDefinition::new("61 pasts");
 pub(crate) const PROFILE_UPDATES: U64Table = TableDefinition::new("62 profile updates");
 /// Number of the payout → `Payout`.
 pub(crate) const PAYOUTS: U64Table = TableDefinition::new("63 payouts");
+/// Log index → `Attachment`.
+pub(crate) const ATTACHMENTS: U64Table = TableDefinition::new("73 attachments");
 
 // History. These tables are read page by page.
 
@@ -144,7 +146,7 @@ pub(crate) const SEGMENTS: U64Table = TableDefinition::new("63 segments");
 pub(crate) const SEGMENT_USE: U64Table = TableDefinition::new("64 segment use");
 
 /// The tables of a state with numbers as keys.
-const NUMBERED: [U64Table; 25] = [
+const NUMBERED: [U64Table; 26] = [
     ABOUT,
     META,
     HOT,
@@ -170,6 +172,7 @@ const NUMBERED: [U64Table; 25] = [
     KEYFRAME_PIECES,
     PRESENCE,
     MEMBER_PRESENCE,
+    ATTACHMENTS,
 ];
 /// The tables of a state with byte strings as keys.
 const NAMED: [BytesTable; 16] = [

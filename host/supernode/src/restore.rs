@@ -4,16 +4,19 @@
 //! cluster or none. The restored state has no log. The first start creates one, for a group that contains only this
 //! super. What followed the backup is read from the previous data folder, if that has survived.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::mem::take;
 use std::path::{Path, PathBuf};
 
 use api::problem::{Problem, ProblemView};
+use api::view::{RestoreStatus, RestoreView};
 use config::{Config, Role, Storage};
-use kernel::supers::restore::report::RestoreReport;
+use kernel::points::payout::{Payout, PayoutRow};
 use kernel::{
-    AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Operation, Restore,
-    RoundId, State, Super,
+    AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Restore, RoundId, State,
+    Super,
 };
 use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::{KeyError, NodeKey};
@@ -44,7 +47,7 @@ pub struct Restored {
     pub round: RoundId,
     /// The only super of the new group.
     pub node: NodeId,
-    pub report: Option<RestoreReport>,
+    pub report: Option<RestoreView>,
     /// Why files of the previous data folder were not used.
     pub warnings: Vec<String>,
 }
@@ -228,27 +231,34 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
     let mut warnings = Vec::new();
-    let written = plan_recovery(&cluster, previous, &config.data_dir, &mut warnings).and_then(|steps| {
-        let reason = "applied again after a restore";
-        let operate =
-            |operation| Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms, operation, author: None };
-        let steps = steps.into_iter().map(operate).map(Command::Operate);
-        let mut commands = std::iter::once(Command::Restore(Box::new(restore))).chain(steps).peekable();
-        while commands.peek().is_some() {
-            let (mut entries, mut writes) = (Vec::new(), Vec::new());
-            for command in commands.by_ref().take(COMMIT_ENTRIES) {
-                index += 1;
-                let outcome = cluster.apply(LogIndex(index), &command);
-                outcome.reply.map_err(|rejection| RestoreError::Refused {
-                    config: config.file.clone(),
-                    problem: Box::new(Problem::from(rejection).view(None)),
-                })?;
-                writes.extend(outcome.writes);
-                entries.push(Entry { index: LogIndex(index), command });
+    let written = read_previous(&cluster, previous, &config.data_dir, &mut warnings).and_then(|later| {
+        let (mut entries, mut writes) = (Vec::new(), Vec::new());
+        let mut apply = |cluster: &mut State, command: Command| {
+            index += 1;
+            let outcome = cluster.apply(LogIndex(index), &command);
+            outcome.reply.map_err(|rejection| RestoreError::Refused {
+                config: config.file.clone(),
+                problem: Box::new(Problem::from(rejection).view(None)),
+            })?;
+            if entries.len() >= COMMIT_ENTRIES {
+                store.commit(&take(&mut entries), &take(&mut writes)).map_err(failed)?;
             }
-            store.commit(&entries, &writes).map_err(failed)?;
+            writes.extend(outcome.writes);
+            entries.push(Entry { index: LogIndex(index), command });
+            Ok::<(), RestoreError>(())
+        };
+        apply(&mut cluster, Command::Restore(Box::new(restore)))?;
+        if let Some(Later { state, mut payout_rows }) = later {
+            let rows_of = |payout: &Payout| Ok(payout_rows.remove(&payout.number).unwrap_or_default());
+            cluster.recover_from(&state, rows_of, |cluster, operation| {
+                let reason = "applied again after a restore".into();
+                apply(
+                    cluster,
+                    Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms, operation, author: None }),
+                )
+            })?;
         }
-        Ok(())
+        store.commit(&entries, &writes).map_err(failed)
     });
     // Close the store before its file is renamed. The data is already on disk.
     drop(store);
@@ -263,19 +273,26 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
             RestoreError::Rename { file: state.clone(), source }
         }
     })?;
-    let (round, report) = (cluster.meta.settled, cluster.unconfirmed_restore().cloned());
+    let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
     Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings })
 }
 
-/// The operations that apply decisions again; none without a usable previous folder.
-fn plan_recovery(
+/// What the previous data folder has.
+struct Later {
+    state: State,
+    /// The rows of the payouts that differ from those of the backup, by number.
+    payout_rows: BTreeMap<u32, Vec<PayoutRow>>,
+}
+
+/// `None` without a usable previous folder.
+fn read_previous(
     backup: &State,
     previous: Previous<'_>,
     data_dir: &Path,
     warnings: &mut Vec<String>,
-) -> Result<Vec<Operation>, RestoreError> {
+) -> Result<Option<Later>, RestoreError> {
     let folder = match previous {
-        Previous::None => return Ok(Vec::new()),
+        Previous::None => return Ok(None),
         Previous::Folder(folder) => folder.to_owned(),
         Previous::Beside => {
             let old = data_dir.with_added_extension("old");
@@ -285,20 +302,25 @@ fn plan_recovery(
         }
     };
     let (file, log) = (folder.join(STATE_FILE), folder.join(LOG_FILE));
-    let planned = StoppedSuper::read(&file).map_err(|error| error.to_string()).and_then(|mut later| {
+    let later = StoppedSuper::read(&file).map_err(|error| error.to_string()).and_then(|mut later| {
         if let Err(error) = later.apply_log(&log) {
             warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
         }
         if !later.state.continues(backup) {
             return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
         }
-        backup.plan_recovery(&later.state, |payout| later.payout_rows(payout)).map_err(|error| error.to_string())
+        let mut payout_rows = BTreeMap::new();
+        for (number, payout) in later.state.payouts.iter().filter(|(number, it)| backup.payouts.get(number) != Some(it))
+        {
+            payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
+        }
+        Ok(Some(Later { state: later.state.clone(), payout_rows }))
     });
-    planned.or_else(|why| {
+    later.or_else(|why| {
         if matches!(previous, Previous::Folder(_)) {
             return Err(RestoreError::Previous { file, why });
         }
         warnings.extend(file.exists().then(|| format!("{} was not used: {why}", folder.display())));
-        Ok(Vec::new())
+        Ok(None)
     })
 }

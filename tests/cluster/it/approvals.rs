@@ -1,6 +1,6 @@
 //! A policy decides only after enough approvers have signed it on the command line.
 
-use cluster::kit::{get, run_err, start_super, until_event, wait_for_round};
+use cluster::kit::{Site, get, run_err, run_ok, start_super, until, until_event, wait_for_round};
 use serde_json::Value;
 
 const STRICT: &str = r#"builtin:ban-strikes --config {"ban_rounds":77}"#;
@@ -53,4 +53,48 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
 
     let audit: Value = serde_json::from_str(&run("audit -o json")).unwrap();
     assert_eq!((audit["signed_requests"].as_u64(), audit["forgeries"].as_u64()), (Some(2), Some(0)), "{audit}");
+}
+
+#[test]
+fn an_approver_of_a_private_network_sees_the_rows_and_a_changed_row_waits() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) = start_super(folder.path(), "[rest]\npublic = false\n");
+    let followers = ["steady", "restless"].map(|name| Site::of_follower(folder.path(), name, &site));
+    let _nodes = followers.each_ref().map(Site::start);
+    let run = |line: &str| site.run_ok(&line.split(' ').collect::<Vec<_>>());
+    let json = |line: &str| serde_json::from_str::<Value>(&run(&format!("{line} -o json"))).unwrap();
+    let set_address = |node: &Site, address| node.run_ok(&["owner", "payout-address", address, "--api", &site.api]);
+    until("both nodes to have points", || {
+        let rewards = json("rewards")["rewards"].as_array()?.clone();
+        (rewards.iter().filter(|row| row["earned"] != 0).count() == 2).then_some(())
+    });
+    set_address(&followers[0], "account-1");
+    set_address(&followers[1], "account-2");
+    let alice = run("key new alice.key");
+    run(&format!("policy approvers set --threshold 1 alice={} --require payouts --key alice.key", alice.trim()));
+    let request = |name: &str| {
+        assert!(run_err(&site.folder, &["payout", "close", name, "--yes"]).1.contains("not_approved"));
+        json("policy approvers")["requests"].as_array().unwrap().last().unwrap()["number"].to_string()
+    };
+    let (first, second) = (request("march"), request("march-b"));
+
+    // The approver has no config and no token.
+    std::fs::rename(site.folder.join("alice.key"), folder.path().join("alice.key")).unwrap();
+    let approve =
+        |number: &str, key, option| ["approve", number, "--key", key, option, "--api", &site.api].map(String::from);
+    let shown = run_ok(folder.path(), &approve(&first, "alice.key", "--dry-run").each_ref().map(String::as_str));
+    assert!(["steady", "account-1", "account-2", "0 of 1"].iter().all(|part| shown.contains(part)), "{shown}");
+    let (_, error) =
+        run_err(folder.path(), &approve(&first, "steady/node.key", "--dry-run").each_ref().map(String::as_str));
+    assert!(error.contains("only approvers and operators"), "{error}");
+    run_ok(folder.path(), &approve(&first, "alice.key", "--yes").each_ref().map(String::as_str));
+
+    set_address(&followers[1], "account-3");
+    let closed = run("payout close march --yes");
+    assert!(closed.contains("not paid, because they have changed") && closed.contains("to 1 node;"), "{closed}");
+    let rows = json("payout show march")["rows"].as_array().unwrap().clone();
+    let paid: Vec<_> = rows.iter().filter(|row| row["returned"] == false).map(|row| &row["address"]).collect();
+    assert_eq!(paid, ["account-1"]);
+    let (_, error) = run_err(folder.path(), &approve(&second, "alice.key", "--yes").each_ref().map(String::as_str));
+    assert!(error.contains("is void, because another payout was closed"), "{error}");
 }

@@ -211,15 +211,20 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
 
     let (code, text) = run_err(&site.folder, &["payout", "close", "april", "--yes"]);
     assert!(code == 1 && text.contains("cluster confirm-restore"), "{code}: {text}");
-    let listed = site.run_ok(&["cluster", "confirm-restore", "--yes"]);
-    for line in ["payouts (1): march", "key replacements (1)", "cluster.admission = invited", "confirmed the restore"] {
+    let listed = site.run_ok(&["cluster", "confirm-restore", "--dry-run"]);
+    for line in ["payouts (1):\n    march: ", "key replacements (1)", "cluster.admission = invited", "is not confirmed"]
+    {
         assert!(listed.contains(line), "{listed}");
     }
+    assert!(site.run_ok(&["cluster", "confirm-restore", "--yes"]).contains("confirmed the restore"));
+    let again = site.run_ok(&["cluster", "confirm-restore", "--dry-run"]);
+    assert!(again.contains("payouts (1):\n    march: ") && again.contains("has confirmed"), "{again}");
     std::fs::rename(follower.folder.join("new.key"), follower.folder.join("node.key")).unwrap();
     let _node = follower.start();
     wait_until_paid_again(&site.api, "follower-1");
     site.run_ok(&["payout", "close", "april", "--yes"]);
-    assert_eq!(json(&site, &["audit"])["result"], "confirmed");
+    let audit = json(&site, &["audit"]);
+    assert_eq!((&audit["result"], &audit["payouts"], &audit["restores"]), (&"confirmed".into(), &2.into(), &1.into()));
 }
 
 #[test]

@@ -9,6 +9,8 @@ use kernel::{Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::PayoutPreview;
+
 /// A key that approves policies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ApproverView {
@@ -54,14 +56,31 @@ pub struct ChangeRequestView {
     pub expires_ms: u64,
     /// Its approvals.
     pub approvals: ApprovalsView,
+    /// Why no change can use it any more; null if one can. A void request is never `approved`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub void: Option<String>,
+}
+
+/// A request with all that it would do.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ChangeRequestDetail {
+    /// The request.
+    #[serde(flatten)]
+    pub request: ChangeRequestView,
+    /// The payout that it closes, with all rows. Null for another change, for a void request, and if the client may not see
+    /// the payout addresses. The `digest of the rows` in `change` covers `largest_rows` and `waiting_rows` together.
+    pub payout: Option<PayoutPreview>,
 }
 
 impl ChangeRequestView {
-    /// Describes a request with the approvals that count under this list.
-    pub fn of(request: &ChangeRequest, approvers: &Approvers) -> Self {
+    /// Describes a request with the approvals that count; `None` if the cluster has no approvers.
+    pub fn of(request: &ChangeRequest, state: &State) -> Option<Self> {
         let ChangeRequest { number, lines, expires_ms, approvals } = request;
-        let approvals = ApprovalsView::among(approvals, approvers);
-        Self { number: *number, change: lines.clone(), expires_ms: *expires_ms, approvals }
+        let void = state.void_cause(request).map(|cause| cause.to_string());
+        let mut approvals = ApprovalsView::among(approvals, state.approvers()?);
+        approvals.approved &= void.is_none();
+        Some(Self { number: *number, change: lines.clone(), expires_ms: *expires_ms, approvals, void })
     }
 }
 
@@ -76,7 +95,7 @@ impl ApproversView {
             require: approvers.iter().flat_map(|it| it.scopes()).map(|scope| scope.name().into()).collect(),
             requests: state
                 .change_requests(state.meta.stamp_ms)
-                .filter_map(|request| Some(ChangeRequestView::of(request, approvers?)))
+                .filter_map(|request| ChangeRequestView::of(request, state))
                 .collect(),
         }
     }

@@ -104,6 +104,10 @@ pub struct Warning {
     pub members: u64,
     /// Description of the effect.
     pub text: String,
+    /// The keys of all members that the change would remove, stop paying or otherwise alter; empty for an estimate.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub nodes: Vec<String>,
 }
 
 /// An accepted change of settings.

@@ -124,6 +124,10 @@ pub struct NodeView {
     pub owner: Option<String>,
     /// The address to which its points are paid out; null if it has none. `payouts.hide_addresses` can make it `hidden`.
     pub payout_address: Option<String>,
+    /// Whether payouts leave the node out, because `payouts.addresses` requires another form than that of its address.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub payout_address_refused: bool,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
     /// Its last 16 earlier keys, oldest first.
@@ -206,6 +210,7 @@ impl NodeView {
             expelled: state.check_key(node) == Err(AdmissionError::Expelled),
             owner: member.owner_key().map(|key| key.to_string()),
             payout_address: member.payout_address().map(|address| address.shown(!observation.hides_payout_address)),
+            payout_address_refused: member.payout_address().is_some() && state.accepted_address(member).is_none(),
             next_key: state.next_key(node).map(|key| key.to_string()),
             former_keys: FormerKey::all_of(member),
             condition: Some(facts.condition.name().into()),
@@ -237,7 +242,9 @@ pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &St
         // It answered until it left the queue, although its checks failed.
         Some(_) => member.hot.left_at,
     };
-    observation.last_pong_ms.or_else(|| nonzero_round(round).map(|_| estimated_ms(round, state)))
+    // An estimate from the number of rounds would miss the time in which the supers were down.
+    let stored_ms = member.hot.last_seen.map(|seen| seen.served_ms).filter(|ms| *ms > 0 && !member.lacks_service());
+    observation.last_pong_ms.or(stored_ms).or_else(|| nonzero_round(round).map(|_| estimated_ms(round, state)))
 }
 
 /// Whether a member has a stream to this super, or answered another one in the last settled round.
@@ -282,6 +289,7 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         expelled: false,
         owner: None,
         payout_address: None,
+        payout_address_refused: false,
         next_key: None,
         former_keys: Vec::new(),
         condition: None,

@@ -1,20 +1,28 @@
 //! The report of a restore from a backup as JSON.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
-use kernel::supers::restore::report::{Finding, RestoreReport};
+use kernel::State;
+use kernel::supers::restore::report::{Difference, EXAMPLES, Finding, RestoreReport, Subject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Whether a restore from a backup waits for an admin.
+use super::non_empty;
+
+/// The report of the last restore from a backup. Both fields are null if the cluster was never restored.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RestoreStatus {
-    /// Null if the cluster was not restored, or if an admin has confirmed that.
+    /// The report, while it waits for an admin.
     pub unconfirmed: Option<RestoreView>,
+    /// The report, once an admin has confirmed it.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub confirmed: Option<RestoreView>,
 }
 
-/// What followed the backup. Points, claims, transfers, standings and records of that time are lost in any case.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+/// What followed the backup. The rounds of that time, with their strikes and uptime, are lost in any case.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RestoreView {
     /// The time of the backup, ms since 1970.
     pub backup_ms: u64,
@@ -30,27 +38,73 @@ pub struct RestoreView {
 }
 
 /// The changes of one kind that followed a backup.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChangesAfterBackup {
-    /// `payouts`, `returns`, `expulsions`, `key_replacements`, `owners_and_addresses`, `approvers`, `settings`, `policies`,
-    /// `joins`, `admissions`, `retirements`, `compensations` or `unconfirmed_restores`.
+    /// About points: `payouts`, `returns`, `points`, `compensations`, `claims`, `deductions` or `wallets`. About members:
+    /// `joins`, `removals`, `retirements`, `admissions`, `expulsions`, `key_replacements`, `owners_and_addresses`,
+    /// `maintenance`, `endpoints`, `classes`, `bans` or `objections`. About the cluster: `approvers`, `requests`, `settings`,
+    /// `policies`, `supers`, `validators`, `operators`, `tokens`, `records` or `unconfirmed_restores`.
     pub kind: Cow<'static, str>,
     /// Number of changes.
     pub count: u32,
     /// The keys or names of the first 5.
     pub examples: Vec<String>,
+    /// All of them. After a restore by release 0.7.0, only the first 5.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub changes: Vec<ChangeAfterBackup>,
 }
 
-impl RestoreView {
-    /// Converts a report.
-    pub fn of(report: &RestoreReport) -> Self {
-        let view = |Finding { subject, count, examples, .. }: &Finding| ChangesAfterBackup {
-            kind: subject.name().into(),
-            count: *count,
-            examples: examples.clone(),
+/// One change that followed a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ChangeAfterBackup {
+    /// The key of the node or wallet, or else the name of what has changed.
+    pub subject: String,
+    /// The name of that node; null if it has none, or is no member.
+    pub name: Option<String>,
+    /// The change in words; null if its kind says all.
+    pub detail: Option<String>,
+    /// The points that it is about; null if there are none.
+    pub points: Option<i64>,
+}
+
+impl RestoreStatus {
+    /// Reads the report from the state.
+    pub fn of(state: &State) -> Self {
+        let view = |report: &RestoreReport| RestoreView {
+            backup_ms: report.backup_ms,
+            restored_ms: report.restored_ms,
+            recovered_until_ms: report.recovered_until_ms,
+            applied: list(state, report, true),
+            lost: list(state, report, false),
         };
-        let list = |is_applied| report.findings.iter().filter(|it| it.is_applied == is_applied).map(view).collect();
-        let RestoreReport { backup_ms, restored_ms, recovered_until_ms, .. } = *report;
-        Self { backup_ms, restored_ms, recovered_until_ms, applied: list(true), lost: list(false) }
+        Self { unconfirmed: state.unconfirmed_restore().map(view), confirmed: state.confirmed_restore().map(view) }
     }
+}
+
+fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesAfterBackup> {
+    let mut kinds = BTreeMap::<Subject, (u32, Vec<ChangeAfterBackup>)>::new();
+    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
+        let Difference { subject, name, detail, points, .. } = difference;
+        let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
+        let (count, changes) = kinds.entry(*subject).or_default();
+        *count += 1;
+        changes.push(ChangeAfterBackup {
+            subject: name.clone(),
+            name: member.and_then(|member| non_empty(&member.profile.name)),
+            detail: non_empty(detail),
+            points: points.map(|points| points.0),
+        });
+    }
+    for Finding { subject, count, examples, .. } in report.findings.iter().filter(|it| it.is_applied == is_applied) {
+        let change = |name: &String| ChangeAfterBackup { subject: name.clone(), ..ChangeAfterBackup::default() };
+        kinds.insert(*subject, (*count, examples.iter().map(change).collect()));
+    }
+    let view = |(subject, (count, changes)): (Subject, (u32, Vec<ChangeAfterBackup>))| ChangesAfterBackup {
+        kind: subject.name().into(),
+        count,
+        examples: changes.iter().take(EXAMPLES).map(|change| change.subject.clone()).collect(),
+        changes,
+    };
+    kinds.into_iter().map(view).collect()
 }

@@ -44,7 +44,7 @@ pub(crate) fn key_token(key: &NodeKey, cluster: &str, expires_ms: u64) -> String
 
 impl ApiClient {
     /// Lets a private key sign the reads of a client that has no token.
-    pub(crate) fn reading_as(self, signer: &Signer) -> Self {
+    pub fn reading_as(self, signer: &Signer) -> Self {
         let Signer::Key(key) = signer else { return self };
         Self { key: Some(ReaderKey { key: Arc::new(NodeKey::clone(key)), latest: Arc::default() }), ..self }
     }

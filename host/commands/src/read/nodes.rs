@@ -354,7 +354,8 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("earned", field(&detail.earned)),
     ]);
     rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
-    rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address))));
+    let refusal = if node.payout_address_refused { " (not paid: it must be an Ethereum address)" } else { "" };
+    rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address) + refusal)));
     rows.extend(checks::node_rows(detail));
     rows.extend(uptime.map(|share| ("uptime", share.to_string())));
     let figures = known_figures(std::slice::from_ref(node), |_| true);

@@ -38,7 +38,11 @@ fn names(approvers: &[ApproverView]) -> String {
 /// A request with its approvals.
 pub fn change_request_text(request: &ChangeRequestView) -> String {
     let approvals = &request.approvals;
-    let state = if approvals.approved { "an operator can repeat the change now" } else { "it needs more" };
+    let state = match &request.void {
+        Some(cause) => format!("the request is void, because {}; an operator must ask again", field(cause)),
+        None if approvals.approved => "an operator can repeat the change now".into(),
+        None => "it needs more".into(),
+    };
     pairs(&[
         ("request", field(&request.number)),
         ("change", field(&request.change.first().cloned())),

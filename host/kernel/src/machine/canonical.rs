@@ -58,6 +58,7 @@ impl State {
             add(&mut all, answered);
         });
         self.payouts.values().for_each(|payout| add(&mut all, payout));
+        self.attachments.iter().for_each(|(index, attachment)| add(&mut all, &(index, &**attachment)));
         all
     }
 

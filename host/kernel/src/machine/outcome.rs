@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckedRound;
+use crate::machine::attachment::Attachment;
 use crate::members::owner::OwnerChange;
 use crate::members::owner::past::PastOwner;
 use crate::members::reliability::PastBlock;
@@ -211,6 +212,8 @@ pub enum RowWrite {
     Answered(LogIndex, Option<AnsweredRequest>),
     /// The summary of a payout, by its number. It is never dropped, and only a return changes it.
     Payout(Box<Payout>),
+    /// `None` = dropped.
+    Attachment(LogIndex, Option<Arc<Attachment>>),
 
     /// A settled round.
     Round(Box<RoundRecord>),

@@ -14,6 +14,7 @@ use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::shared::Shared;
 use crate::checks::common_cause::UsualTimes;
 use crate::checks::pool::Renewal;
+use crate::machine::attachment::Attachment;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
 use crate::operator::idempotency::AnsweredRequest;
@@ -261,6 +262,8 @@ pub struct State {
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
     /// The summaries of all payouts, by number.
     pub payouts: Shared<BTreeMap<u32, Payout>>,
+    /// The details of requests for approvals and of the last restore.
+    pub attachments: Shared<BTreeMap<LogIndex, Arc<Attachment>>>,
 }
 
 impl State {
@@ -380,6 +383,7 @@ impl State {
             RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
             RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
             RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
+            RowWrite::Attachment(index, attachment) => set(&mut self.attachments, index, attachment),
             RowWrite::Payout(payout) => set(&mut self.payouts, payout.number, Some(*payout)),
             RowWrite::Round(_)
             | RowWrite::Move(_)

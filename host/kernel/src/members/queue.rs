@@ -15,11 +15,10 @@ use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::round::facts::RoundFacts;
 use crate::{
-    ClusterEvent, Effects, FeatureLevel, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Settings,
-    Standing, State,
+    ClusterEvent, Effects, FeatureLevel, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State,
 };
 
-/// What the settlement of one round does with the place of each member, under some settings. Previews use it too.
+/// What the settlement of one round does with the place of each member.
 #[derive(Clone, Copy)]
 pub(crate) struct QueueRule {
     round: RoundId,
@@ -45,7 +44,7 @@ impl QueueRule {
     }
 
     /// Whether the member is forgotten at a confirmed time, ms since 1970.
-    pub(crate) fn forgets(&self, member: &Member, confirmed_ms: u64) -> bool {
+    fn forgets(&self, member: &Member, confirmed_ms: u64) -> bool {
         // Nearly all members fail the first two tests, so their profiles need not be read.
         member.hot.queue_state.is_out()
             && member.rounds_absent(self.round) > self.keep_rounds
@@ -59,18 +58,19 @@ impl QueueRule {
 }
 
 impl State {
-    pub(crate) fn queue_rule(&self, settings: &Settings, round: RoundId) -> QueueRule {
+    pub(crate) fn queue_rule(&self, round: RoundId) -> QueueRule {
+        let settings = &self.meta.settings;
         QueueRule {
             round,
             keep_rounds: settings.rounds_in_days(settings.forget_days),
             removes_abandoned: self.has_level(FeatureLevel::FIVE),
-            payout_wait: self.payout_wait(settings),
+            payout_wait: self.payout_wait(),
         }
     }
 
     /// Moves members in and out of the queue, and forgets members that left long ago.
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
-        let (rule, confirmed_ms) = (self.queue_rule(&self.meta.settings, round), self.meta.confirmed_ms());
+        let (rule, confirmed_ms) = (self.queue_rule(round), self.meta.confirmed_ms());
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
@@ -161,7 +161,7 @@ impl State {
             standing: member.hot.standing,
             reason: member.profile.reason.clone(),
             earned: member.hot.earned,
-            wallet: self.wallets.get(node).map_or(Points::ZERO, |wallet| wallet.balance),
+            wallet: self.wallet_balance(node),
             until: Some(member.hot.until).filter(|until| *until > RoundId(0)),
         })
     }
@@ -171,7 +171,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::scripts::world::{SimulatedRound, World, node};
-    use crate::{Command, Operation};
+    use crate::{Command, Operation, Settings};
 
     #[test]
     fn a_member_that_no_policy_bans_leaves_the_queue_after_a_long_absence() {

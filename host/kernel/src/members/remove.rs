@@ -36,7 +36,7 @@ impl State {
         if hot.earned != Points::ZERO && !self.has_level(FeatureLevel::FIVE) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
-        if self.payout_wait(&self.meta.settings).holds(member, settled) {
+        if self.payout_wait().holds(member, settled) {
             let is_expelled =
                 self.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
             let remedy = match self.accepted_address(member) {

@@ -53,7 +53,7 @@ impl State {
                 self.close_payout(&PayoutRequest::new(name, *minimum), decision, fx)
             }
             Operation::ClosePayoutWith(request) => self.close_payout(request, decision, fx),
-            Operation::ReturnPayout { name, rows } => self.return_payout(name, rows, decision, fx),
+            Operation::ReturnPayout { name, rows } => self.return_payout(name, rows, None, decision, fx),
             Operation::SetClass { node, class } => self.set_class(*node, *class, decision, fx),
             Operation::ApproveEndpoint { node, endpoint } => {
                 self.approve_endpoint(node, endpoint.as_ref(), decision, fx)
@@ -98,7 +98,7 @@ impl State {
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
         }?;
         if let Some(number) = request {
-            self.close_request(number);
+            self.close_request(number, fx);
         }
         Ok(reply)
     }
@@ -255,7 +255,7 @@ impl State {
         if is_super { Rejection::WrongRole } else { Rejection::UnknownNode }
     }
 
-    fn set_class(
+    pub(crate) fn set_class(
         &mut self,
         node: NodeId,
         class: u32,

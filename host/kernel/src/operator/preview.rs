@@ -1,9 +1,10 @@
 //! Computes how a change of settings would affect members, before the change applies.
 //!
-//! A mistyped setting can stop pay, exclude members or delay rounds. [`State::preview_settings`] counts the members
-//! that a change would affect. It only reads the state, so it can be called as often as needed before a change.
+//! A mistyped setting can stop pay, exclude members or delay rounds. [`State::preview_settings`] only reads the state, so it can
+//! be called as often as needed before a change.
 //!
-//! Invariant: a preview has no copy of a rule. It calls the function that `apply` calls, with the new settings.
+//! What happens to members comes from a [`trial`] on a copy of the state, which knows no single setting. This file adds estimates
+//! for what no state shows: the time that nodes and policies need, and the hellos that will be refused.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,13 +12,14 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::base::format::{exact_duration, pluralize};
-use crate::base::limits::NOTICE_ROUNDS;
 use crate::checks::CheckMode;
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{FaultKind, Slot};
 use crate::round::walk::SHORTENED_TIMEOUT_US;
 use crate::settlement::guardrails;
-use crate::{ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};
+use crate::{NodeId, ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};
+
+mod trial;
 
 /// [`State::preview_settings`] warns if rounds become at least this many times as long.
 const LONG_ROUND_FACTOR: u64 = 10;
@@ -30,6 +32,8 @@ pub struct SettingEffect {
     pub members: u64,
     /// What happens to them, one or two sentences.
     pub text: String,
+    /// The members whose state the change alters, in ascending order of key; empty for an estimate.
+    pub nodes: Vec<NodeId>,
 }
 
 /// The settings before and after a change, and the effects found so far.
@@ -55,8 +59,7 @@ impl State {
         preview.check_network_limit();
         preview.check_points();
         preview.check_policies();
-        preview.check_bans();
-        preview.check_absent();
+        preview.effects.extend(trial::effects(self, &preview.now, &preview.next));
         Ok(preview.effects)
     }
 
@@ -77,7 +80,7 @@ impl State {
 
 impl Preview<'_> {
     fn add(&mut self, setting: &'static str, members: u64, text: String) {
-        self.effects.push(SettingEffect { setting, members, text });
+        self.effects.push(SettingEffect { setting, members, text, nodes: Vec::new() });
     }
 
     fn queued(&self) -> u64 {
@@ -221,7 +224,7 @@ impl Preview<'_> {
         }
         let (state, limit) = (self.state, self.next.members);
         // The limit first applies to the queue after the next settlement.
-        let rule = state.queue_rule(&state.meta.settings, state.meta.settled.next());
+        let rule = state.queue_rule(state.meta.settled.next());
         let queued = state.count_members(|member| rule.next_state(&member.hot) == QueueState::Queued);
         if queued > limit {
             let text = format!(
@@ -308,38 +311,6 @@ impl Preview<'_> {
                 let text = "A policy that exceeds this limit decides nothing: its members are neither paid nor judged. The default is known to suffice for the built-in policies.";
                 self.add(name, queued, text.into());
             }
-        }
-    }
-
-    /// Counts the bans and suspensions that would end early.
-    fn check_bans(&mut self) {
-        // The next settlement activates the settings.
-        let settled = self.state.meta.settled.next();
-        let (now, next) = (self.now.latest_ban_end(settled), self.next.latest_ban_end(settled));
-        let bans = self.state.count_members(|member| member.hot.until.min(now) > next);
-        if bans > 0 {
-            let changes_longest_ban = self.now.ban_rounds_max != self.next.ban_rounds_max;
-            let (ends, them) = (pluralize(&bans, "ban ends", "bans end"), if bans == 1 { "it" } else { "them" });
-            let text = format!("{ends} in round {next}. Setting the old value again does not restore {them}.");
-            self.add(if changes_longest_ban { "guardrails.ban_rounds_max" } else { "round.interval_ms" }, bans, text);
-        }
-    }
-
-    /// Counts the members that left, and that only the new settings would forget in their first round.
-    fn check_absent(&mut self) {
-        let round = self.state.meta.settled.plus(NOTICE_ROUNDS);
-        let [now, next] = [&self.now, &self.next].map(|settings| self.state.queue_rule(settings, round));
-        // A signed request delays the removal by at most a day, so the preview looks past its expiry.
-        let forgotten =
-            self.state.count_members(|member| next.forgets(member, u64::MAX) && !now.forgets(member, u64::MAX));
-        if forgotten > 0 {
-            let changes_forget_days = self.now.forget_days != self.next.forget_days;
-            let text = format!(
-                "{} forgotten. Setting the old value again does not restore {}.",
-                pluralize(&forgotten, "member that left is", "members that left are"),
-                if forgotten == 1 { "it" } else { "them" }
-            );
-            self.add(if changes_forget_days { "guardrails.forget_days" } else { "round.interval_ms" }, forgotten, text);
         }
     }
 }

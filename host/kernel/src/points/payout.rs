@@ -19,13 +19,17 @@ use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS};
 use crate::members::Member;
 use crate::points::address::PayoutAddress;
 use crate::points::amounts::{AmountError, Price};
-use crate::{Digest, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, Settings, State};
+use crate::{Digest, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, State};
 
 mod close;
+pub mod coverage;
+pub mod last_paid;
+mod requested;
 mod returns;
+mod waiting;
 
 pub(crate) use close::points_before;
-pub use close::{AddressChange, CutOff, PayoutPlan, PayoutRequest};
+pub use close::{CutOff, PayoutPlan, PayoutRequest};
 pub use returns::Returned;
 
 /// The summary of a payout.
@@ -125,8 +129,8 @@ impl fmt::Display for PayoutError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Changed => f.write_str(
-                "an address, an expulsion, a compensation or another payout has changed this payout since its preview; \
-                 nothing was closed",
+                "an address, a claim, an expulsion, a compensation or another payout has changed this payout since its \
+                 preview; nothing was closed",
             ),
             Self::Unknown => f.write_str("no payout has this name"),
             Self::FutureCutOff { .. } => f.write_str("the period of this payout has not ended yet"),
@@ -292,7 +296,7 @@ impl State {
 
     /// The balance of [`Account::Paid`](crate::points::ledger::Account::Paid).
     pub fn paid_points(&self) -> Points {
-        let add = |sum: Points, payout: &Payout| sum.plus(payout.paid.points.minus(payout.returned_share().points));
+        let add = |sum: Points, payout: &Payout| sum.plus(payout.net_share().points);
         self.payouts.values().fold(Points::ZERO, add)
     }
 
@@ -316,7 +320,8 @@ impl State {
         member.payout_address().is_some() || self.has_level(FeatureLevel::SIX) && self.makes_payouts()
     }
 
-    pub(crate) fn payout_wait(&self, settings: &Settings) -> PayoutWait {
+    pub(crate) fn payout_wait(&self) -> PayoutWait {
+        let settings = &self.meta.settings;
         PayoutWait {
             level: self.meta.level,
             last_payout: self.payouts.values().next_back().map_or(RoundId(0), |payout| payout.round),

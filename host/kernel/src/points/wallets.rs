@@ -11,6 +11,11 @@ use crate::points::ledger::{Account, Wallet};
 use crate::{Effects, LedgerLine, LineKind, NodeId, Points, RowWrite, State};
 
 impl State {
+    /// The points in the wallet of a key.
+    pub(crate) fn wallet_balance(&self, key: &NodeId) -> Points {
+        self.wallets.get(key).map_or(Points::ZERO, |wallet| wallet.balance)
+    }
+
     /// Whether the owner has retired this key, even if its member is removed.
     pub fn is_retired(&self, node: &NodeId) -> bool {
         match self.members.get(node) {

@@ -26,6 +26,8 @@ use crate::{
 pub mod changes;
 mod words;
 
+pub use words::rows_line;
+
 crate::named_enum! {
     /// A kind of change that can need approvals, as policies always do.
     #[derive(PartialOrd, Ord, Encode, Decode)]
@@ -334,7 +336,9 @@ impl State {
         let Some(from) = self.approvers().map(Approvers::describe) else { return Ok(Reply::Changed { count: 0 }) };
         decision.log_change(ChangeSubject::Approvers, from, "none; reset without their signatures".into(), fx);
         self.meta.approvers = Some(Approvers { version: self.next_approvers_version(), ..Approvers::default() });
-        self.meta.change_requests = None;
+        for request in self.meta.change_requests.take().unwrap_or_default() {
+            self.close_request(request.number, fx);
+        }
         Ok(Reply::Changed { count: 1 })
     }
 

@@ -153,6 +153,10 @@ pub struct Totals {
     pub skipped_rounds: u64,
     /// Sealed statements that equal the derived ones.
     pub statements: u64,
+    /// Payouts that were closed.
+    pub payouts: u64,
+    /// Restores from a backup. Nobody has signed what they apply again.
+    pub restores: u64,
 }
 
 impl Totals {
@@ -165,6 +169,8 @@ impl Totals {
             return;
         }
         self.operator_commands += u64::from(command.operation().is_some() && is_logged());
+        self.payouts += u64::from(outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..))));
+        self.restores += u64::from(matches!(command, Command::Restore(_)) && outcome.reply.is_ok());
         let claims = u64::from(matches!(command, Command::Claim(_)) && moves_points());
         let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points());
         let requests =

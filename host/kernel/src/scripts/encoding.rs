@@ -249,6 +249,7 @@ fn the_encoding_of_a_settled_round_does_not_change() {
             | RowWrite::Validators(_)
             | RowWrite::Batch(..)
             | RowWrite::Contents(..)
+            | RowWrite::Attachment(..)
             | RowWrite::Answered(..)
             | RowWrite::Payout(_)
             | RowWrite::PayoutRows(..)

@@ -100,7 +100,7 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
         let limits = state.members.values().map(|member| (member.profile.number, Points(random.below(100) as i64)));
         request.until = Some(CutOff::new(state.meta.stamp_ms, state.payouts.len() as u32, limits));
     }
-    request.digest = state.payout_digest(request.until.as_ref());
+    let mut request = crate::points::payout::tests::previewed(state, request);
     if random.below(5) == 0 {
         request.digest = Some(Digest::of(b"another preview"));
     }
@@ -290,7 +290,7 @@ fn preview_and_change(world: &World, setting: &'static str, value: impl ToString
     let (operation, mut changed) = (Operation::ChangeSettings(changes), copy(world));
     let operate = Operate { by: AuthMethod::Socket, reason: String::new(), now_ms: 0, operation, author: None };
     apply(&mut changed, &Command::Operate(operate)).reply.unwrap();
-    (effect.unwrap_or(SettingEffect { setting, members: 0, text: String::new() }), changed)
+    (effect.unwrap_or(SettingEffect { setting, members: 0, text: String::new(), nodes: Vec::new() }), changed)
 }
 
 /// Settles a round after all signed requests have expired. Nobody is judged, because no preview can foresee that.

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 
 use minicbor::{Decode, Encode};
 
+use crate::machine::attachment::Attachment;
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
@@ -33,6 +34,7 @@ pub(crate) struct StoredRows {
     batches: BTreeMap<u64, std::sync::Arc<Batch>>,
     contents: BTreeMap<u64, std::sync::Arc<BatchContents>>,
     answered: BTreeMap<LogIndex, AnsweredRequest>,
+    attachments: BTreeMap<LogIndex, std::sync::Arc<Attachment>>,
     payouts: BTreeMap<u32, Box<Payout>>,
     pub payout_rows: BTreeMap<u32, std::sync::Arc<[PayoutRow]>>,
 }
@@ -56,6 +58,7 @@ impl StoredRows {
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
                 RowWrite::Answered(index, row) => put(&mut self.answered, index, row),
+                RowWrite::Attachment(index, row) => put(&mut self.attachments, index, row),
                 RowWrite::Payout(row) => {
                     let before = self.payouts.insert(row.number, row.clone());
                     assert!(
@@ -116,6 +119,9 @@ impl StoredRows {
         for (index, row) in &self.answered {
             state.load(RowWrite::Answered(*index, Some(row.clone())));
         }
+        for (index, row) in &self.attachments {
+            state.load(RowWrite::Attachment(*index, Some(row.clone())));
+        }
         for row in self.payouts.values() {
             state.load(RowWrite::Payout(row.clone()));
         }
@@ -158,6 +164,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Contents(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Answered(_, row) => check_roundtrip(row),
+            RowWrite::Attachment(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Payout(row) => check_roundtrip(&**row),
             RowWrite::PayoutRows(_, rows) => check_roundtrip(&rows.to_vec()),
             RowWrite::Component(..) | RowWrite::Upload(..) | RowWrite::Memory { .. } => {}

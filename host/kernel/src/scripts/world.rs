@@ -201,6 +201,7 @@ impl World {
                 | RowWrite::Validators(_)
                 | RowWrite::Batch(..)
                 | RowWrite::Contents(..)
+                | RowWrite::Attachment(..)
                 | RowWrite::Answered(..)
                 | RowWrite::Payout(_)
                 | RowWrite::PayoutRows(..)

@@ -243,7 +243,7 @@ impl State {
     }
 
     /// Activates settings that are due from the next round.
-    fn activate_scheduled_settings(&mut self, next: RoundId, fx: &mut Effects) {
+    pub(crate) fn activate_scheduled_settings(&mut self, next: RoundId, fx: &mut Effects) {
         let are_settings_due = self.meta.settings_next.as_ref().is_some_and(|(from, _)| *from <= next);
         let are_versions_due = self.meta.versions_next.as_ref().is_some_and(|(from, _)| *from <= next);
         if !are_settings_due && !are_versions_due {

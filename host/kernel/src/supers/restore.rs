@@ -25,10 +25,12 @@ use crate::{
     Rejection, Reply, Restore, RoundId, RowWrite, Seat, State,
 };
 
+mod losses;
+mod plan;
 pub mod recovery;
 pub mod report;
 
-use report::{Finding, RestoreReport, Subject};
+use report::{Difference, RestoreReport, Subject};
 
 /// The past of a restored cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -46,6 +48,9 @@ pub struct RestoreHistory {
     /// The members from this number on are not in the backup. `None` after a restore below [`FeatureLevel::SIX`].
     #[n(3)]
     pub first_new_member: Option<MemberNumber>,
+    /// The report once it is confirmed; always `None` below [`FeatureLevel::SEVEN`].
+    #[n(4)]
+    pub confirmed: Option<RestoreReport>,
 }
 
 impl State {
@@ -90,10 +95,8 @@ impl State {
         if self.members.get(&restore.founder.node).is_some_and(|member| !member.hot.queue_state.is_out()) {
             return Err(Rejection::WrongRole);
         }
-        let (backup_ms, mut findings) = (self.meta.stamp_ms, Vec::new());
-        if self.unconfirmed_restore().is_some() {
-            Finding::add(&mut findings, Subject::Restores, false, from.clone());
-        }
+        let backup_ms = self.meta.stamp_ms;
+        let was_unconfirmed = self.unconfirmed_restore().is_some();
         let now_ms = self.resume_time(restore.now_ms, fx);
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
         let level_before = self.meta.level;
@@ -109,10 +112,12 @@ impl State {
             ancestors.push(before);
             let surplus = ancestors.len().saturating_sub(ANCESTORS);
             ancestors.drain(..surplus);
-            let report = RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings };
+            let report =
+                RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings: Vec::new() };
             let (report, first_new_member) =
                 (restore.level >= FeatureLevel::SIX).then_some((report, self.meta.next_number)).unzip();
-            self.meta.restored = Some(RestoreHistory { ancestors, returned: 0, report, first_new_member });
+            self.meta.restored =
+                Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
             self.validators.earlier_sets(before)
         } else {
             None
@@ -122,6 +127,10 @@ impl State {
         self.meta.removed_seats.clear();
         // An approval may have been used after the backup was made.
         self.meta.change_requests = None;
+        self.drop_attachments(fx);
+        if was_unconfirmed {
+            self.report_differences(Vec::from([Difference::lost(Subject::Restores, &from, "")]), fx);
+        }
         // A permit may have been used, and any token revoked, after the backup was made.
         (self.meta.permits, self.meta.operators, self.meta.forgeries) = (None, None, None);
         self.meta.seats = Vec::from([SeatRow {

@@ -2,7 +2,7 @@
 
 use api::problem::Problem;
 use api::request::Reason;
-use api::view::{Changed, RestoreStatus, RestoreView};
+use api::view::{Changed, RestoreStatus};
 use axum::extract::State;
 use kernel::Operation;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
@@ -12,15 +12,14 @@ use crate::conditions::ChangeAuthor;
 use crate::operate::apply_change;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// Lists what an unconfirmed restore from a backup has lost, and what it has applied again.
+/// Lists what the last restore from a backup has lost, and what it has applied again.
 #[utoipa::path(get, path = "/v1/cluster/restore", operation_id = "restore_status", tag = "cluster", params(ReadQuery),
     responses((status = 200, body = RestoreStatus)))]
 pub async fn status(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<RestoreStatus>, Problem> {
-    let view = |state: &kernel::State| RestoreStatus { unconfirmed: state.unconfirmed_restore().map(RestoreView::of) };
-    app.read(app.await_freshness(query.level()).await?, view).await
+    app.read(app.await_freshness(query.level()).await?, RestoreStatus::of).await
 }
 
 /// Accepts the losses of a restore from a backup.

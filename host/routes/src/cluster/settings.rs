@@ -52,7 +52,12 @@ fn setting_changes(body: &SetBody) -> Result<Vec<SettingChange>, Problem> {
 }
 
 fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Warning>, Rejection> {
-    let warning = |SettingEffect { setting, members, text }| Warning { setting: setting.into(), members, text };
+    let warning = |SettingEffect { setting, members, text, nodes }| Warning {
+        setting: setting.into(),
+        members,
+        text,
+        nodes: nodes.iter().map(ToString::to_string).collect(),
+    };
     Ok(state.preview_settings(changes)?.into_iter().map(warning).collect())
 }
 

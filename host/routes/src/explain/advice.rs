@@ -52,7 +52,11 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
     all.extend(objections(explanation, background.standing));
     all.extend(history(explanation));
     if background.lacks_payout_address && !now.retired && now.expelled.is_none() {
-        let text = "This network makes payouts, and the node has no address for them. Payouts leave its points out.";
+        let text = if background.needs_ethereum {
+            "This network pays only to Ethereum addresses, and the node has none. Its points wait until it has one."
+        } else {
+            "This network makes payouts, and the node has no address for them. Payouts leave its points out."
+        };
         all.push(step("payout_address", text, Some(&format!("owner payout-address ADDRESS{signer}"))));
     }
     all

@@ -194,7 +194,11 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said.as_ref()))));
     text.extend(explanation.others.as_ref().filter(|_| explanation.verdict.is_some()).map(others).map(Sentence::from));
     text.extend(payment(explanation, background));
-    let address = explanation.now.payout_address.as_ref().filter(|_| explanation.points.is_some());
+    let address = explanation
+        .now
+        .payout_address
+        .as_ref()
+        .filter(|_| explanation.points.is_some() && !background.lacks_payout_address);
     let address = address.filter(|address| *address != kernel::points::address::PayoutAddress::HIDDEN);
     text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
     let paid_out = Some(explanation.now.paid_out).filter(|points| *points > 0);

@@ -14,7 +14,7 @@ use kernel::checks::service::Endpoint;
 use kernel::policies::decide::Slot;
 use kernel::{Digest, LogIndex, NodeId, RoundId};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
-use rest::input::{QueryParams, ReadLevel};
+use rest::input::{POOL_HEADER, QueryParams, ReadLevel};
 use rest::tag::{IfNoneMatch, Tag};
 use serde::{Deserialize, Serialize};
 use supernode::SuperPart;
@@ -28,8 +28,6 @@ use crate::response::{ReadResponse, Rendered};
 const STALE_ROUNDS: u64 = 3;
 /// Time for a change of leader, which can take longer than several short rounds.
 const ELECTION_MS: u64 = 5_000;
-/// The response header with the state, which only the default format has in its body.
-const STATE_HEADER: &str = "pingward-pool";
 
 /// The pool of the latest state that anybody asked about. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -236,7 +234,7 @@ pub async fn pool(
         }
     };
     let read = ReadResponse { freshness, applied, body: (listing.tag.clone(), listing.body.clone()) };
-    Ok(([(STATE_HEADER, listing.head.state.name())], Tagged::cacheable(read, &known)))
+    Ok(([(POOL_HEADER, listing.head.state.name())], Tagged::cacheable(read, &known)))
 }
 
 /// Whether this super has a leader, and the cluster's time in ms since 1970.

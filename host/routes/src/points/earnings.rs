@@ -18,6 +18,7 @@ use kernel::State as Cluster;
 use kernel::base::plain;
 use kernel::members::Member;
 use kernel::members::owner::past::PastOwner;
+use kernel::points::payout::coverage::Candidate;
 use kernel::{NodeId, RoundId};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
@@ -100,7 +101,7 @@ pub async fn earnings(
     let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
-    let payouts = app.read(freshness, move |state| payments::candidates(state, start, end)).await?.body;
+    let payouts = app.read(freshness, move |state| state.payout_candidates(start, end)).await?.body;
     let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, own };
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
@@ -224,7 +225,7 @@ pub struct Request {
     /// Whether the client chose the first period.
     pub has_start: bool,
     /// The payouts that may have rows of the nodes.
-    pub payouts: Vec<payments::Candidate>,
+    pub payouts: Vec<Candidate>,
     /// The nodes whose payout addresses alone the client may see; `None` = all.
     pub own: Option<OwnNodes>,
 }

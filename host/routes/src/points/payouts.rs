@@ -2,7 +2,7 @@
 
 pub(crate) mod close;
 mod cut_off;
-mod last_paid;
+pub mod preview;
 pub(crate) mod returns;
 pub(crate) mod rows;
 mod warnings;

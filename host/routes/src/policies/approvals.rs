@@ -4,30 +4,86 @@ use api::envelope::Envelope;
 use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload, Payload as _};
 use api::problem::{Code, Problem};
 use api::request::{Reason, SetApprovers};
-use api::view::{ApprovalsView, ApproversView, ChangeRequestView, PolicyApproved, non_empty};
+use api::view::{ApprovalsView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved, non_empty};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::policies::approval::Approval;
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
-use kernel::{Command, Digest, FeatureLevel, Operation, Rejection};
+use kernel::{Command, Digest, FeatureLevel, NodeId, Operation, Rejection};
+use rest::access::Caller;
 use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery, body, parse_object};
+use store::Store;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::apply_change;
+use crate::path::PathParam;
+use crate::points::payouts::preview::Draft;
 use crate::response::{ChangeResponse, ReadResponse};
 use crate::signed::{read_command, unexpected_command, verify};
 
 /// Returns the approvers, what they must sign, and the changes that wait for them.
+///
+/// In a private network, an approver's key may read this too.
 #[utoipa::path(get, path = "/v1/approvers", tag = "read", params(ReadQuery),
     responses((status = 200, body = ApproversView)))]
 pub async fn approvers(
+    caller: Caller,
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<ApproversView>, Problem> {
-    app.read(app.await_freshness(query.level()).await?, ApproversView::of).await
+    let only_about = caller.only_about(&app);
+    let view = move |state: &Cluster| check_reader(only_about, state).map(|()| ApproversView::of(state));
+    app.read(app.await_freshness(query.level()).await?, view).await?.transpose()
+}
+
+/// Returns a change that waits for approvals. For a payout, it has the preview with all rows.
+///
+/// An approver's key may read this also in a private network, and sees hidden payout addresses.
+#[utoipa::path(get, path = "/v1/change-requests/{number}", tag = "read",
+    params(("number" = u64, Path, description = "The number of the request"), ReadQuery),
+    responses((status = 200, body = ChangeRequestDetail), (status = 404, description = "unknown_request")))]
+pub async fn change_request(
+    caller: Caller,
+    State(app): State<App>,
+    PathParam(number): PathParam<String>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<ChangeRequestDetail>, Problem> {
+    let (only_about, now_ms) = (caller.only_about(&app), app.part.group.now_ms());
+    let freshness = app.await_freshness(query.level()).await?;
+    let read = move |state: &Cluster| {
+        check_reader(only_about, state)?;
+        let open = state.change_requests(state.meta.stamp_ms).find(|open| number.parse() == Ok(open.number));
+        let view = open.and_then(|open| ChangeRequestView::of(open, state));
+        let (open, view) = open.zip(view).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
+        let sees_addresses = !state.hides_payout_addresses()
+            || caller.is_operator()
+            || caller.key().is_some_and(|key| is_approver(key, state));
+        let shown = state.shown_payout(open).filter(|_| sees_addresses && view.void.is_none());
+        let draft = shown
+            .map(|(payout, rows)| Draft::new(state, state.without_changed_rows(payout, rows), rows.into(), now_ms));
+        Ok::<_, Problem>((view, draft))
+    };
+    let (request, draft) = app.read(freshness, read).await?.body?;
+    let finish = move |store: &Store| Ok(draft.map(|draft| draft.finish(store, true)).transpose());
+    let detail = move |payout: Result<_, Problem>, _: &Cluster| Ok(ChangeRequestDetail { request, payout: payout? });
+    app.history(freshness, finish, detail).await?.transpose()
+}
+
+fn is_approver(key: NodeId, state: &Cluster) -> bool {
+    state.approvers().is_some_and(|approvers| approvers.keys.iter().any(|approver| approver.key == key))
+}
+
+/// `only_about` is the key of a client that has no other right in a private network.
+fn check_reader(only_about: Option<NodeId>, state: &Cluster) -> Result<(), Problem> {
+    if only_about.is_none_or(|key| is_approver(key, state)) {
+        return Ok(());
+    }
+    let problem =
+        Problem::new(Code::NoToken, "in this private network, only approvers and operators read the approvals");
+    Err(problem.hint("use an approver's key, or an operator's token").with("needs", "auditor"))
 }
 
 /// Replaces the keys that approve policies.
@@ -107,9 +163,7 @@ pub async fn approve_change(
     request: Request,
 ) -> Result<ChangeResponse<ChangeRequestView>, Problem> {
     let approval = store_approval(&app, read_command(&app, request, ChangeApprovalPayload::KIND).await?).await?;
-    let approved = app.read_changed(move |state| {
-        Some(ChangeRequestView::of(state.approved_request(&approval).ok()?, state.approvers()?))
-    });
+    let approved = app.read_changed(move |state| ChangeRequestView::of(state.approved_request(&approval).ok()?, state));
     Ok(ChangeResponse(StatusCode::OK, approved.await?.ok_or_else(|| Problem::of(Code::UnknownRequest))?))
 }
 

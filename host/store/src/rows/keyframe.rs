@@ -12,8 +12,8 @@ use crate::error::{StoreError, disk_error};
 use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all, meta, pieces};
 use crate::tables::{
-    ANSWERED, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAME_PIECES, KEYFRAMES, MEMORY, META, PASTS, PAYOUTS,
-    POLICIES, PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
+    ANSWERED, ATTACHMENTS, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAME_PIECES, KEYFRAMES, MEMORY, META,
+    PASTS, PAYOUTS, POLICIES, PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
 };
 use crate::{Disk, FileKind};
 
@@ -24,7 +24,8 @@ const BYTES_MAX: usize = 128 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 
 /// Tables with numbers as keys. Keyframes store positions in this list, so add new tables only at the end.
-const U64_TABLES: [U64Table; 10] = [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS, PAYOUTS];
+const U64_TABLES: [U64Table; 11] =
+    [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS, PAYOUTS, ATTACHMENTS];
 /// Tables with byte strings as keys. Keyframes store positions in this list, so add new tables only at the end. Of
 /// components, they store only the keys.
 const BYTES_TABLES: [BytesTable; 5] = [PROFILES, WALLETS, POLICIES, UPLOADS, COMPONENTS];
@@ -163,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_row_of_an_unknown_table_is_rejected() {
-        let rows = Rows { u64_rows: vec![(10, 1, vec![1].into())], ..Rows::default() };
+        let rows = Rows { u64_rows: vec![(11, 1, vec![1].into())], ..Rows::default() };
         let row = Packer::new().pack(&encode(TABLE, &rows).unwrap());
         assert!(matches!(unpack(3, &row), Err(StoreError::Damaged { table: "keyframes", .. })));
     }

@@ -5,6 +5,7 @@
 pub(crate) mod file_format;
 
 pub(crate) mod answered;
+pub(crate) mod attachment;
 pub(crate) mod batch;
 pub(crate) mod component;
 pub(crate) mod contents;
@@ -71,6 +72,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
     batch::load(reader, take)?;
     contents::load(reader, take)?;
     payout::load(reader, take)?;
+    attachment::load(reader, take)?;
     answered::load(reader, take)
 }
 

@@ -54,6 +54,7 @@ fn store_and_model() -> (Store, Model, Player) {
                     | RowWrite::Contents(..)
                     | RowWrite::Payout(_)
                     | RowWrite::PayoutRows(..)
+                    | RowWrite::Attachment(..)
                     | RowWrite::Answered(..) => {}
                 }
             }

@@ -185,7 +185,7 @@ impl Health {
         if self.is_restore_unconfirmed {
             all.push(AlertCode::RestoreUnconfirmed.alert(
                 "the cluster was restored from a backup, and closes no payout until an admin confirms that",
-                "`pingward cluster confirm-restore` lists what may be lost",
+                "`pingward cluster confirm-restore --dry-run` lists the losses; without `--dry-run`, it accepts them",
             ));
         }
         for slot in &self.held_slots {

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use kernel::Digest;
-use kernel::points::payout::{self, Payout, PayoutRow};
+use kernel::points::payout::{Payout, PayoutRow, last_paid};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -58,7 +57,7 @@ pub struct ClosePayoutBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutWarning {
     /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_digest`, `no_decimals`, `rounded_to_zero`,
-    /// `price_not_kept`. About a return: `same_address`, `other_owner`, `price_not_kept`.
+    /// `price_not_kept`, `requested`, `changed_rows`. About a return: `same_address`, `other_owner`, `price_not_kept`.
     pub code: Cow<'static, str>,
     /// Sentences for people.
     pub text: String,
@@ -97,6 +96,10 @@ pub struct PayoutPreview {
     pub later: MembersAndPoints,
     /// The 20 rows with the most points, the largest first.
     pub largest_rows: Vec<PayoutRowView>,
+    /// The rows of a request for approvals that have changed since, and are therefore not paid. They are not in `paid`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub waiting_rows: Vec<PayoutRowView>,
     /// Number of rows with an `address_change`; 0 for the first payout.
     #[serde(default)]
     #[schema(required = true)]
@@ -109,27 +112,23 @@ pub struct PayoutPreview {
     #[serde(default)]
     #[schema(required = true)]
     pub warnings: Vec<PayoutWarning>,
-    /// Send this with the close, so that no address, expulsion, compensation or payout comes in between. Null while a super
+    /// Send this with the close, so that it pays these rows; without a cut-off, also the points of the rounds in between. Null while a super
     /// runs an older release.
     pub preview_digest: Option<String>,
 }
 
 impl PayoutPreview {
-    /// Converts the plan of a payout. `later` and `warnings` stay empty.
-    pub fn of(
-        payout: &Payout,
-        rows: &[PayoutRow],
-        changes: Vec<payout::AddressChange>,
-        digest: Option<Digest>,
-        has_all_rows: bool,
-    ) -> Self {
-        let before: BTreeMap<_, _> = changes.into_iter().map(|change| (change.position, change.before)).collect();
+    /// Converts the plan of a payout. `later`, `warnings` and `preview_digest` stay empty.
+    pub fn of(payout: &Payout, rows: &[PayoutRow], changes: Vec<last_paid::AddressChange>, has_all_rows: bool) -> Self {
+        let changes = changes.into_iter().filter(|change| !payout.is_returned(change.position));
+        let before: BTreeMap<_, _> = changes.map(|change| (change.position, change.before)).collect();
         let view = |(position, row): (usize, &PayoutRow)| {
             let previous = before.get(&position).map(|before| before.as_ref().map(|address| address.as_str().into()));
             let address_change = previous.map(|previous| AddressChange { previous });
             PayoutRowView { address_change, ..PayoutRowView::of(payout, position, row) }
         };
-        let largest = largest_first(rows.iter().enumerate());
+        let (waiting, largest): (Vec<_>, Vec<_>) =
+            largest_first(rows.iter().enumerate()).into_iter().partition(|(position, _)| payout.is_returned(*position));
         let mut changed: Vec<_> = largest.iter().copied().filter(|(at, _)| before.contains_key(at)).collect();
         changed.sort_by_key(|(position, _)| before.get(position).is_some_and(Option::is_none));
         let limit = if has_all_rows { rows.len() } else { PREVIEW_ROWS };
@@ -137,17 +136,18 @@ impl PayoutPreview {
             name: payout.name.clone(),
             minimum: payout.minimum.0,
             terms: PayoutTerms::of(payout),
-            paid: payout.paid.into(),
-            amount: payout.amount_text(rows),
+            paid: payout.net_share().into(),
+            amount: payout.amount_text(largest.iter().map(|(_, row)| *row)),
             without_address: payout.without_address.into(),
             below_minimum: payout.below_minimum.into(),
             withheld: payout.expelled.into(),
             later: MembersAndPoints::default(),
             largest_rows: largest.into_iter().take(limit).map(view).collect(),
+            waiting_rows: waiting.into_iter().take(limit).map(view).collect(),
             changed_addresses: before.len() as u64,
             changed_rows: changed.into_iter().take(limit).map(view).collect(),
             warnings: Vec::new(),
-            preview_digest: digest.map(|digest| digest.to_string()),
+            preview_digest: None,
         }
     }
 }

@@ -142,7 +142,7 @@ fn to_json(result: &AuditResult, verdict: &str) -> Value {
         "faults": totals.faults, "skipped_rounds": totals.skipped_rounds, "statements": totals.statements,
         "unchecked_claims": totals.claims, "unchecked_transfers": totals.transfers,
         "unchecked_owner_requests": totals.owner_requests, "signed_requests": totals.signed_requests,
-        "forgeries": totals.forgeries,
+        "forgeries": totals.forgeries, "payouts": totals.payouts, "restores": totals.restores,
         "members": result.members, "wallets": result.wallets,
     })
 }
@@ -165,6 +165,12 @@ fn text(result: &AuditResult, verdict: &str) -> String {
         ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
         ("statements", format!("{} confirmed", totals.statements)),
     ]);
+    if totals.payouts > 0 {
+        rows.push(("payouts", format!("{} closed again, and compared with their stored rows", totals.payouts)));
+    }
+    if totals.restores > 0 {
+        rows.push(("restores", format!("{}; what a restore applies again has no signatures", totals.restores)));
+    }
     if totals.skipped_rounds > 0 {
         rows.push(("skipped", format!("a policy in {}", pluralize(&totals.skipped_rounds, "round", "rounds"))));
     }

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use api::view::RestoreView;
 use clap::Args;
 use commands::failure::Failure;
 use commands::files;
@@ -15,7 +14,7 @@ use serde_json::json;
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, open_backup};
 
-use super::confirm_restore::report_text;
+use super::confirm_restore::{Length, report_text};
 
 /// Write the cluster's state, settings and history to a file
 ///
@@ -66,8 +65,7 @@ impl Backup {
 /// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
 /// with `pingward run`, then add the validators again with `pingward validators add`.
 ///
-/// Payouts, expulsions, key replacements, owners, payout addresses, approvers, the admission mode and the hiding of
-/// addresses that followed the backup are applied again, if the previous data folder has survived. Named operators,
+/// If the previous data folder has survived, what followed the backup is applied again or listed as lost. Named operators,
 /// invitations and join tokens are not restored. The cluster closes no payout until an admin runs
 /// `pingward cluster confirm-restore`.
 #[derive(Debug, Args)]
@@ -96,8 +94,8 @@ impl Restore {
         let previous = self.previous.as_deref().map_or(default, Previous::Folder);
         let restored = restore::restore(&config, &self.file, previous, system_time_ms()).map_err(restore_failure)?;
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-        let report = restored.report.as_ref().map(RestoreView::of);
-        write_note(&report.as_ref().map(report_text).unwrap_or_default());
+        let report = &restored.report;
+        write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
         if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }

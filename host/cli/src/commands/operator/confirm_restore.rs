@@ -1,26 +1,40 @@
 //! `pingward cluster confirm-restore`, and the text about what a restore has lost.
 
 use api::request::Reason;
-use api::view::{Changed, ChangesAfterBackup, RestoreStatus, RestoreView};
+use api::view::{ChangeAfterBackup, Changed, ChangesAfterBackup, RestoreStatus, RestoreView};
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
-use commands::text::{field, sentences, time};
+use commands::text::{field, pluralize, sentences, short, time};
 use http::Method;
-use kernel::supers::restore::report::Subject;
+use kernel::supers::restore::report::{EXAMPLES, Subject};
 
-/// List what a restore may have lost, and let the cluster close payouts again
+/// What a restore can only guess without a previous data folder.
+const WITHOUT_FILES: [&str; 6] = [
+    "  all other supers, validators, named operators, invitations and join tokens",
+    "may be lost too, because no files of a super showed what followed the backup:",
+    "  payouts, returns and claims: the next payout would pay the points of a lost one again",
+    "  expulsions and key replacements: the refused keys would be members again",
+    "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
+    "  points, new members, bans, classes, approved endpoints and maintenance",
+];
+
+/// List what a restore has lost, and let the cluster close payouts again
 ///
 /// First repeat the lost changes that still matter. A payout that is lost would be paid a second time.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
+  pingward cluster confirm-restore --dry-run --config super-1/node.toml
   pingward cluster confirm-restore --config super-1/node.toml")]
 pub struct ConfirmRestore {
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "confirmed by hand")]
     reason: String,
+    /// Only show the whole list; this also works after the confirmation
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmOptions,
     #[command(flatten)]
@@ -30,9 +44,12 @@ pub struct ConfirmRestore {
 impl ConfirmRestore {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
+        if self.dry_run {
+            return self.connection.output.show(&api.read("/v1/cluster/restore").await?, status_text);
+        }
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
         if let Some(report) = &status.unconfirmed {
-            self.confirm.preview(self.connection.output, &report_text(report))?;
+            self.confirm.preview(self.connection.output, &report_text(report, Length::Short))?;
             self.confirm.ask("Accept these losses, and allow payouts again?")?;
         }
         let message = |answer: &Changed| {
@@ -43,36 +60,64 @@ impl ConfirmRestore {
     }
 }
 
-pub(super) fn report_text(report: &RestoreView) -> String {
-    let line = |changes: &ChangesAfterBackup| {
-        let more = if changes.count as usize > changes.examples.len() { ", …" } else { "" };
-        let (kind, examples) = (changes.kind.replace('_', " "), changes.examples.join(", "));
-        format!("  {} ({}): {}{more}", field(&kind), changes.count, field(&examples))
-    };
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Length {
+    /// The first changes of each kind.
+    Short,
+    Whole,
+}
+
+fn status_text(status: &RestoreStatus) -> String {
+    match (&status.unconfirmed, &status.confirmed) {
+        (Some(report), _) => report_text(report, Length::Whole) + "the restore is not confirmed; nothing was changed\n",
+        (None, Some(report)) => report_text(report, Length::Whole) + "an admin has confirmed the restore\n",
+        (None, None) => "the cluster has no report of a restore\n".into(),
+    }
+}
+
+pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     let mut lines =
         vec![format!("the backup is of {}, the restore of {}", time(report.backup_ms), time(report.restored_ms))];
     lines.extend((!report.applied.is_empty()).then(|| "applied again:".into()));
-    lines.extend(report.applied.iter().map(line));
+    lines.extend(report.applied.iter().flat_map(|kind| kind_lines(kind, length)));
     lines.push("lost:".into());
-    lines.push("  points, claims, transfers, standings and records since the backup".into());
-    lines.push("  changes of classes, approved endpoints and maintenance since the backup".into());
-    lines.extend(report.lost.iter().map(line));
-    lines.push("  all other supers, validators, named operators, invitations and join tokens".into());
-    lines.push(match report.recovered_until_ms {
-        Some(until_ms) => {
-            format!("may be lost too, if they came after {}, where the super's files end:", time(until_ms))
-        }
-        None => "may be lost too, because no files of a super showed what followed the backup:".into(),
-    });
-    let unknown = [
-        "  payouts and returns: the next payout would pay the points of a lost one again",
-        "  expulsions and key replacements: the refused keys would be members again",
-        "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
-    ];
-    lines.extend(unknown.map(String::from));
-    let has = |list: &[ChangesAfterBackup], kind: Subject| list.iter().any(|changes| changes.kind == kind.name());
-    if has(&report.lost, Subject::Compensations) && has(&report.applied, Subject::Payouts) {
-        lines.push("do not repeat a compensation that one of these payouts has paid".into());
+    lines.extend(report.lost.iter().flat_map(|kind| kind_lines(kind, length)));
+    lines.push("  the rounds since the backup, with their strikes and uptime".into());
+    match report.recovered_until_ms {
+        Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
+        None => lines.extend(WITHOUT_FILES.map(String::from)),
+    }
+    if report.lost.iter().any(|kind| kind.kind == Subject::Points.name()) {
+        lines.push("`pingward compensate` can pay the lost points".into());
+    }
+    let is_cut = report.applied.iter().chain(&report.lost).any(|kind| kind.count as usize > EXAMPLES);
+    if length == Length::Short && is_cut {
+        lines.push(
+            "`pingward cluster confirm-restore --dry-run` shows the whole list, also after the confirmation".into(),
+        );
     }
     sentences(&lines.join("\n"))
+}
+
+fn kind_lines(kind: &ChangesAfterBackup, length: Length) -> Vec<String> {
+    let line = |change: &ChangeAfterBackup| {
+        let points = change.points.map(|points| pluralize(&points, "point", "points"));
+        let facts: Vec<String> = change.detail.clone().into_iter().chain(points).collect();
+        let subject = match (&change.name, length) {
+            (Some(name), Length::Short) => format!("{name} ({})", short(&change.subject)),
+            (Some(name), Length::Whole) => format!("{name} ({})", change.subject),
+            (None, _) => change.subject.clone(),
+        };
+        format!("    {}", field(&if facts.is_empty() { subject } else { format!("{subject}: {}", facts.join(", ")) }))
+    };
+    let limit = if length == Length::Whole { usize::MAX } else { EXAMPLES };
+    let mut lines: Vec<String> = kind.changes.iter().take(limit).map(line).collect();
+    if kind.changes.is_empty() {
+        // Earlier releases send only examples.
+        lines.extend(kind.examples.iter().map(|example| format!("    {}", field(example))));
+    }
+    let more = (kind.count as usize).saturating_sub(lines.len());
+    lines.extend((more > 0).then(|| format!("    and {more} more")));
+    lines.insert(0, format!("  {} ({}):", field(&kind.kind.replace('_', " ")), kind.count));
+    lines
 }

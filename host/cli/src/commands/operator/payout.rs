@@ -16,6 +16,9 @@ use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, pairs, pluralize, sentence, short, time};
 use kernel::points::payout::check_name;
 
+pub(super) use close::preview_text;
+pub(super) use rows::preview_digest;
+
 const ROUTE: &str = "/v1/payouts";
 /// The rows that a preview shows, so that it fits a terminal together with the question.
 const PREVIEW_ROWS: usize = 10;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::members::owner::OwnerAction;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Join, Leave, Operation, RaiseLevel};
 
@@ -86,7 +87,10 @@ fn effects_that_cannot_be_undone_are_reported() {
     world.operate("", Operation::Ban { node: node("A"), rounds: 10_000 });
     let (affected, text) = effects(&world, "guardrails.ban_rounds_max", "60");
     assert_eq!(affected, [("guardrails.ban_rounds_max", 1)]);
-    assert!(text.starts_with("1 ban ends in round ") && text.ends_with(" does not restore it."), "{text}");
+    assert!(
+        text.starts_with("1 ban ends in round ") && text.ends_with(" does not restore it. This affects a."),
+        "{text}"
+    );
     // 30 days of rounds of an hour are 720 rounds.
     let (affected, text) = effects(&world, "round.interval_ms", "3600000");
     assert_eq!(affected, [("round.interval_ms", 5), ("round.interval_ms", 1)], "{text}");
@@ -110,6 +114,64 @@ fn members_with_points_are_counted_if_the_level_forgets_them() {
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
         assert_eq!(world.state.members.len() as u64, 5 - forgotten);
     }
+}
+
+/// Has a banned member, one that left with points, and one whose address is not that of Ethereum.
+fn cluster_with_cases() -> World {
+    let settings = Settings { interval_ms: 3_600_000, forget_days: 3, ..Settings::default() };
+    let mut world = World::create(settings, &["flat"]);
+    world.raise_level(FeatureLevel::NEWEST);
+    for name in ["A", "B", "C", "D"] {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+    }
+    let address = OwnerAction::SetPayoutAddress { address: Some("account 1".into()) };
+    world.apply(world.owner_request(node("A"), address)).reply.unwrap();
+    (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
+    world.operate("", Operation::Ban { node: node("C"), rounds: 500 }).reply.unwrap();
+    (0..30).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    world
+}
+
+#[test]
+fn the_preview_names_whom_a_form_of_addresses_stops_paying_or_removes() {
+    let mut world = cluster_with_cases();
+    let (affected, text) = effects(&world, "payouts.addresses", "ethereum");
+    assert_eq!(affected, [("payouts.addresses", 1)]);
+    assert!(text.starts_with("1 member has a payout address of another form") && text.ends_with(" a."), "{text}");
+
+    let changes = [change("payouts.addresses", "ethereum"), change("guardrails.forget_days", "1")].concat();
+    world.operate("", Operation::ChangeSettings(changes)).reply.unwrap();
+    (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+    let (affected, text) = effects(&world, "payouts.addresses", "any");
+    assert_eq!(affected, [("payouts.addresses", 1)]);
+    assert!(text.contains("is forgotten, and 20 earned points go to wallets") && text.ends_with(" b."), "{text}");
+}
+
+#[test]
+fn every_setting_that_changes_a_member_has_a_preview() {
+    let world = cluster_with_cases();
+    let after_two_rounds = |changes: Vec<SettingChange>| {
+        let mut world = world.clone();
+        world.operate("", Operation::ChangeSettings(changes)).reply.ok()?;
+        for _ in 0..2 {
+            world.apply_quickly(Command::Settle(Box::new(world.settlement(&SimulatedRound::default()))));
+        }
+        let state = &world.state;
+        let fate = |member: &Member| (member.hot.earned, member.hot.until, state.accepted_address(member).cloned());
+        Some(state.members.values().map(fate).collect::<Vec<_>>())
+    };
+    let (unchanged, mut harmful) = (after_two_rounds(change("guardrails.forget_days", "3")), 0);
+    for key in Settings::KEYS {
+        for changes in [key.min, key.max].map(|value| change(key.name, &key.text(value))) {
+            let Ok(effects) = world.state.preview_settings(&changes) else { continue };
+            if effects.is_empty() {
+                assert_eq!(after_two_rounds(changes.clone()), unchanged, "{changes:?}");
+            }
+            harmful += usize::from(effects.iter().any(|effect| !effect.nodes.is_empty()));
+        }
+    }
+    assert_eq!(harmful, 3, "a shorter ban, an earlier removal, and another form of addresses");
 }
 
 #[test]

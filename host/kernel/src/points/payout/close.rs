@@ -18,8 +18,8 @@ use crate::points::address::PayoutAddress;
 use crate::points::amounts::Price;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LedgerLine, LineKind, LogIndex, MemberNumber, NodeId,
-    Operation, Points, Rejection, Reply, RowWrite, State,
+    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LedgerLine, LineKind, LogIndex, MemberNumber, Mode,
+    NodeId, Operation, Points, Rejection, Reply, RowWrite, State,
 };
 
 /// The terms of a payout that is to be closed.
@@ -94,16 +94,8 @@ impl CutOff {
 pub enum PayoutPlan {
     /// Nothing, because the name is closed already. The store has the rows.
     Closed(Payout),
-    /// It would pay these rows.
+    /// It would store these rows, and pay those that are not marked as returned.
     New(Payout, Vec<PayoutRow>),
-}
-
-/// A row whose address is not the one at which its member was last paid.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AddressChange {
-    pub position: usize,
-    /// `None` if the member had no row.
-    pub before: Option<PayoutAddress>,
 }
 
 /// For each row, the points of the earlier rows with the same address.
@@ -131,9 +123,15 @@ impl State {
         })
     }
 
-    /// Digest of everything but the pay of rounds that can give an address more: the addresses, expulsions, compensations,
-    /// returns and other payouts. `None` below feature level 6, where a close cannot carry it.
-    pub fn payout_digest(&self, until: Option<&CutOff>) -> Option<Digest> {
+    /// What a close must have in common with its preview, which planned `rows`. `None` below feature level 6, where a close
+    /// cannot carry it.
+    ///
+    /// With a cut-off, these are the rows. Without one, each round adds points. The digest then covers everything else that can
+    /// give an address more: the addresses, expulsions, compensations, returns and other payouts.
+    pub fn payout_digest(&self, until: Option<&CutOff>, rows: &[PayoutRow]) -> Option<Digest> {
+        if until.is_some() && self.has_level(FeatureLevel::SEVEN) {
+            return Some(rows_digest(rows));
+        }
         let mut hasher = self.has_level(FeatureLevel::SIX).then(Hasher::default)?;
         hasher.update((self.payouts.len() as u64).to_be_bytes());
         hasher.update(self.meta.last_credit.map_or(0, |index| index.0).to_be_bytes());
@@ -145,16 +143,6 @@ impl State {
             }
         }
         Some(hasher.finish())
-    }
-
-    /// The rows of a plan whose address differs from that in `last_rows`, which has each member's last paid row.
-    pub fn address_changes(&self, rows: &[PayoutRow], last_rows: &[PayoutRow]) -> Vec<AddressChange> {
-        let last: BTreeMap<_, _> = last_rows.iter().map(|row| (self.latest_key(&row.node), &row.address)).collect();
-        let change = |(position, row): (usize, &PayoutRow)| {
-            let before = last.get(&row.node).copied();
-            (before != Some(&row.address)).then(|| AddressChange { position, before: before.cloned() })
-        };
-        rows.iter().enumerate().filter_map(change).collect()
     }
 
     fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
@@ -171,9 +159,7 @@ impl State {
         if until.is_some_and(|until| until.time_ms > now_ms) {
             return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms }));
         }
-        if until.is_some_and(|until| until.payouts as usize != self.payouts.len())
-            || request.digest.is_some_and(|digest| Some(digest) != self.payout_digest(until))
-        {
+        if until.is_some_and(|until| until.payouts as usize != self.payouts.len()) {
             return Err(Rejection::Payout(PayoutError::Changed));
         }
         Ok(())
@@ -189,6 +175,9 @@ impl State {
             return Ok(PayoutPlan::Closed(closed.clone()));
         }
         self.check_new_payout(request)?;
+        if let Some((_, payout, rows)) = self.requested_close(request) {
+            return Ok(PayoutPlan::New(self.without_changed_rows(payout, rows), rows.into()));
+        }
         let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];
         let mut candidates = Vec::new();
         // For each address, the points that it lacks for the minimum.
@@ -222,6 +211,9 @@ impl State {
             let (name, owner) = (member.profile.name.clone(), member.owner_key());
             rows.push(PayoutRow { node: *node, name, owner, address: address.clone(), points, points_before: None });
         }
+        if request.digest.is_some_and(|digest| Some(digest) != self.payout_digest(request.until.as_ref(), &rows)) {
+            return Err(Rejection::Payout(PayoutError::Changed));
+        }
         if let Some(price) = &request.price {
             price.check(paid.points.0.unsigned_abs()).map_err(|error| Rejection::Payout(PayoutError::Price(error)))?;
             let sums = points_before(&rows);
@@ -252,21 +244,23 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let (payout, rows) = match self.plan_payout(request)? {
+        // A simulation has other amounts than the preview.
+        let simulated = (fx.mode == Mode::Simulated).then(|| PayoutRequest { digest: None, ..request.clone() });
+        let (payout, rows) = match self.plan_payout(simulated.as_ref().unwrap_or(request))? {
             PayoutPlan::Closed(payout) => return Ok(Reply::Payout { payout: Box::new(payout), is_new: false }),
             PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
         };
         self.pay_rows((*payout).clone(), rows, fx);
-        let to = payout.paid.describe();
+        let to = payout.net_share().describe();
         decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, fx);
         fx.events.push(ClusterEvent::Payout(payout.clone()));
         Ok(Reply::Payout { payout, is_new: true })
     }
 
-    /// Takes the points of each row from its member, which must have them, and stores the payout.
+    /// Takes the points of each row that is not returned from its member, which must have them, and stores the payout.
     pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, fx: &mut Effects) {
         let level = self.meta.level;
-        for row in &rows {
+        for (_, row) in rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position)) {
             let node = self.latest_key(&row.node);
             let Some(member) = self.members.get_mut(&node) else { continue };
             if member.store_claimed(level) {

@@ -20,8 +20,8 @@ use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, Effects, Ip, Join, LedgerLine, LineKind, NodeId, Points, ProtocolVersion, Rejection, Reply,
-    RowWrite, State,
+    ChangeSubject, Effects, FeatureLevel, Ip, Join, LedgerLine, LineKind, NodeId, Points, ProtocolVersion, Rejection,
+    Reply, RowWrite, State,
 };
 
 /// The returned rows of a payout.
@@ -32,6 +32,9 @@ pub struct Returned {
     /// One bit for each position, the lowest bit first.
     #[cbor(n(1), with = "minicbor::bytes")]
     positions: Vec<u8>,
+    /// See [`Payout::returned_after`].
+    #[n(2)]
+    after: Option<u32>,
 }
 
 impl Returned {
@@ -54,9 +57,30 @@ impl Payout {
         self.returned.as_ref().is_some_and(|returned| returned.contains(position))
     }
 
+    /// The number of the newest payout at the time of this one's last return. Only a later payout can pay those points.
+    /// `None` without a return, and for returns below feature level 7.
+    pub fn returned_after(&self) -> Option<u32> {
+        self.returned.as_ref()?.after
+    }
+
+    pub(super) fn mark_returned(&mut self, position: usize, points: Points, after: Option<u32>) {
+        let returned = self.returned.get_or_insert_default();
+        returned.add(position, points);
+        returned.after = after;
+    }
+
+    /// The number of rows that are not returned, and their points.
+    pub fn net_share(&self) -> Share {
+        let returned = self.returned_share();
+        Share {
+            members: self.paid.members.saturating_sub(returned.members),
+            points: self.paid.points.minus(returned.points),
+        }
+    }
+
     /// Whether it has a row that is not returned.
     pub fn has_paid(&self) -> bool {
-        self.returned_share().members < self.paid.members
+        self.net_share().members > 0
     }
 
     /// The number of returned rows, and their points.
@@ -81,7 +105,7 @@ impl State {
         }
         if !rows.iter().all(is_valid)
             || !rows.is_sorted_by(|earlier, later| earlier.0 < later.0)
-            || share.points > payout.paid.points.minus(payout.returned_share().points)
+            || share.points > payout.net_share().points
         {
             return Err(Rejection::Payout(PayoutError::WrongRows));
         }
@@ -93,10 +117,12 @@ impl State {
         Ok(share)
     }
 
+    /// A restore that repeats a return passes its [`Payout::returned_after`].
     pub(crate) fn return_payout(
         &mut self,
         name: &str,
         rows: &[(u32, PayoutRow)],
+        after: Option<u32>,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
@@ -108,9 +134,10 @@ impl State {
         if share.members == 0 {
             return Ok(Reply::Payout { payout: Box::new(payout), is_new: false });
         }
+        let after = after.or(self.has_level(FeatureLevel::SEVEN).then_some(self.payouts.len() as u32));
         for (position, row) in rows {
             if !payout.is_returned(*position as usize) {
-                payout.returned.get_or_insert_default().add(*position as usize, row.points);
+                payout.mark_returned(*position as usize, row.points, after);
                 self.return_row(&payout, row, fx);
             }
         }

@@ -1,5 +1,9 @@
 //! Payouts with real keys. The transcripts in `scripts/payouts` show who is paid.
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+
+use super::last_paid::{AddressChange, Search};
 use super::*;
 use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::members::owner::key::KeyError;
@@ -10,7 +14,7 @@ use crate::points::statement::StatementTree;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::ProofError;
 use crate::signed::tests::{id, signed};
-use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Super};
+use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Settings, Super};
 
 mod books;
 mod year;
@@ -44,6 +48,26 @@ pub(crate) fn close_with(world: &mut World, request: PayoutRequest) -> (Payout, 
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
     let rows = world.stored_rows.payout_rows[&payout.number].to_vec();
     (*payout, rows)
+}
+
+/// The terms with the digest of their preview.
+pub(crate) fn previewed(state: &State, terms: PayoutRequest) -> PayoutRequest {
+    let Ok(PayoutPlan::New(_, rows)) = state.plan_payout(&terms) else { return terms };
+    PayoutRequest { digest: state.payout_digest(terms.until.as_ref(), &rows), ..terms }
+}
+
+impl World {
+    /// The rows that some keys have in a payout, as the store finds them.
+    fn rows_of(&self, payout: &Payout, keys: &BTreeSet<NodeId>) -> Result<Vec<(usize, PayoutRow)>, Infallible> {
+        let rows = self.stored_rows.payout_rows[&payout.number].iter().cloned().enumerate();
+        Ok(rows.filter(|(_, row)| keys.contains(&row.node) || row.owner.is_some_and(|it| keys.contains(&it))).collect())
+    }
+
+    /// The addresses that a preview with these rows marks.
+    fn address_changes(&self, rows: &[PayoutRow]) -> Vec<AddressChange> {
+        let Some(search) = Search::new(&self.state, rows) else { return Vec::new() };
+        search.run(rows, |payout, keys| self.rows_of(payout, keys)).unwrap()
+    }
 }
 
 /// Returns these rows of a payout, and tells whether points moved.

@@ -1,23 +1,26 @@
 //! Approvals of changes other than policies: compensations, payouts and settings.
 //!
 //! An operation that lacks approvals is refused, and leaves a numbered request that describes it in plain words. Approvers
-//! sign the number and the words. The same operation then passes once.
+//! sign the number and the words. The same operation then passes once. A request whose operation would get other words is void.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::words::Words;
+use super::words::{CLOSE_SUMMARY, Words};
 use super::{Approval, ApprovalError, Scope};
 use crate::base::limits::{APPROVAL_MS, CHANGE_REQUESTS};
+use crate::machine::attachment::Attachment;
 use crate::operator::operate::Decision;
 use crate::operator::properties::Consent;
+use crate::points::payout::{Payout, PayoutRow};
 use crate::points::receipts::content_digest;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, Digest, Effects, FeatureLevel, Mode, NodeId, Operation, Rejection,
-    Reply, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, Digest, Effects, FeatureLevel, LogIndex, Mode, NodeId, Operation,
+    Rejection, Reply, State,
 };
 
 /// A change that an operator has asked for, and that waits for approvals or for its repetition.
@@ -37,6 +40,27 @@ pub struct ChangeRequest {
     pub approvals: Vec<NodeId>,
 }
 
+/// Why no operation can use a request any more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Void {
+    /// It closes a payout, and another one was closed since.
+    OtherPayout,
+    /// It closes a payout, and is older than feature level 7, so its rows are not stored.
+    NoRows,
+    /// What it would change is no longer as it describes.
+    Outdated,
+}
+
+impl core::fmt::Display for Void {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str(match self {
+            Self::OtherPayout => "another payout was closed since",
+            Self::NoRows => "it was made before the supers were upgraded",
+            Self::Outdated => "what it describes has changed since",
+        })
+    }
+}
+
 /// The [`Approval::subject`] of a request.
 pub fn request_digest(number: u64, lines: &[String]) -> Digest {
     content_digest(&(number, lines))
@@ -47,7 +71,7 @@ impl ChangeRequest {
         request_digest(self.number, &self.lines) == approval.subject
     }
 
-    fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         self.lines.first().cloned().unwrap_or_default()
     }
 }
@@ -56,6 +80,29 @@ impl State {
     /// The requests that are open at a time, oldest first.
     pub fn change_requests(&self, now_ms: u64) -> impl Iterator<Item = &ChangeRequest> {
         self.meta.change_requests.iter().flatten().filter(move |request| now_ms < request.expires_ms)
+    }
+
+    fn attachment_of(&self, request: &ChangeRequest) -> Option<&Attachment> {
+        self.attachments.get(&LogIndex(request.number)).map(|attachment| &**attachment)
+    }
+
+    /// The payout that a request would close, as it was planned when the request was opened.
+    pub fn shown_payout(&self, request: &ChangeRequest) -> Option<(&Payout, &[PayoutRow])> {
+        if let Attachment::Close(payout, rows) = self.attachment_of(request)? { Some((payout, rows)) } else { None }
+    }
+
+    /// `None` if the request can still be used, or if that is unknown because it is older than feature level 7.
+    pub fn void_cause(&self, request: &ChangeRequest) -> Option<Void> {
+        match self.attachment_of(request) {
+            Some(Attachment::Close(payout, _)) => (!self.is_next_payout(payout)).then_some(Void::OtherPayout),
+            Some(Attachment::Change(operation)) => match self.describe_change(operation) {
+                Ok(Some(words)) if request.lines.starts_with(&words.binding) => None,
+                Ok(_) | Err(_) => Some(Void::Outdated),
+            },
+            Some(Attachment::Differences(_)) | None => (self.has_level(FeatureLevel::SEVEN)
+                && request.summary().starts_with(CLOSE_SUMMARY))
+            .then_some(Void::NoRows),
+        }
     }
 
     /// Checks that a super may be admitted by this method. The admin socket of a super can remove the approvers, so a token
@@ -84,34 +131,47 @@ impl State {
             Consent::AdmitsSuper => return self.check_admits_supers(decision.by).map(|()| None),
             Consent::Nobody | Consent::Socket | Consent::Approvers(_) => return Ok(None),
         };
-        let Some(Words { binding, estimate }) = self.describe_change(operation)? else { return Ok(None) };
-        let open = self.change_requests(decision.now_ms).find(|request| request.lines.starts_with(&binding)).cloned();
-        let request = open.unwrap_or_else(|| self.open_request([binding, estimate].concat(), decision, fx));
+        let Some(words) = self.describe_change(operation)? else { return Ok(None) };
+        let fits = |open: &&ChangeRequest| open.lines.starts_with(&words.binding) && self.void_cause(open).is_none();
+        let open = self.change_requests(decision.now_ms).find(fits).cloned();
+        let request = open.unwrap_or_else(|| self.open_request(operation, words, decision, fx));
         let missing = self.approvers().and_then(|approvers| approvers.shortfall(request.approvals.iter().copied()));
         let Some((signed, needed, missing)) = missing else { return Ok(Some(request.number)) };
         Err(Rejection::Approval(ApprovalError::Requested { scope, number: request.number, signed, needed, missing }))
     }
 
-    fn needs_approval(&self, scope: Scope) -> bool {
+    pub(crate) fn needs_approval(&self, scope: Scope) -> bool {
         self.approvers().is_some_and(|approvers| approvers.scopes().contains(&scope))
     }
 
-    fn open_request(&mut self, lines: Vec<String>, decision: Decision<'_>, fx: &mut Effects) -> ChangeRequest {
-        let expires_ms = decision.now_ms.saturating_add(APPROVAL_MS);
+    fn open_request(
+        &mut self,
+        operation: &Operation,
+        words: Words,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> ChangeRequest {
+        let Words { binding, estimate, payout } = words;
+        let (lines, expires_ms) = ([binding, estimate].concat(), decision.now_ms.saturating_add(APPROVAL_MS));
         let request = ChangeRequest { number: fx.index.0, lines, expires_ms, approvals: Vec::new() };
-        let all = self.meta.change_requests.get_or_insert_default();
-        all.retain(|other| decision.now_ms < other.expires_ms);
-        if all.len() >= CHANGE_REQUESTS {
-            // Requests without signatures go first, so that a flood of new ones leaves the others alone.
-            let weakest = all.iter().map(|other| (other.approvals.len(), other.number)).min();
-            all.retain(|other| Some((other.approvals.len(), other.number)) != weakest);
+        let all = self.meta.change_requests.iter().flatten();
+        let (expired, open): (Vec<_>, Vec<_>) = all.partition(|other| decision.now_ms >= other.expires_ms);
+        // Void requests and those without signatures go first, so that a flood of new ones leaves the others alone.
+        let strength = |other: &&ChangeRequest| (self.void_cause(other).is_none(), other.approvals.len(), other.number);
+        let weakest = open.iter().copied().filter(|_| open.len() >= CHANGE_REQUESTS).min_by_key(strength);
+        let dropped: Vec<u64> = expired.into_iter().chain(weakest).map(|other| other.number).collect();
+        dropped.into_iter().for_each(|number| self.close_request(number, fx));
+        self.meta.change_requests.get_or_insert_default().push(request.clone());
+        if self.has_level(FeatureLevel::SEVEN) {
+            let close = payout.map(|(payout, rows)| Attachment::Close(Box::new(payout), rows));
+            self.attach(close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))), fx);
         }
-        all.push(request.clone());
         decision.log_change(ChangeSubject::RequestOpened(request.number), String::new(), request.summary(), fx);
         request
     }
 
-    pub(crate) fn close_request(&mut self, number: u64) {
+    pub(crate) fn close_request(&mut self, number: u64, fx: &mut Effects) {
+        self.drop_attachment(LogIndex(number), fx);
         self.meta.change_requests.take_if(|all| {
             all.retain(|request| request.number != number);
             all.is_empty()

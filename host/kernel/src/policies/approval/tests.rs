@@ -1,8 +1,9 @@
+use super::changes::Void;
 use super::*;
-use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE};
+use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::members::admission::Terms;
 use crate::points::amounts::{Basis, Decimals, Price};
-use crate::points::payout::tests::with_address;
+use crate::points::payout::tests::{close_with, previewed, rate, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{SimulatedRound, World, policy};
@@ -177,16 +178,10 @@ fn an_approval_lets_exactly_its_change_pass_once() {
 }
 
 #[test]
-fn an_approval_ends_with_its_signers_its_week_or_a_changed_address() {
+fn an_approval_ends_with_its_signers_or_its_week() {
     let close = Operation::ClosePayout { name: "march".into(), minimum: 1 };
-    let events: [fn(&mut World); 3] = [
-        |world| {
-            let address = r#""sequence":1,"address":"other""#;
-            world.submit(crate::base::envelope::PAYOUT_ADDRESS_TYPE, &[1], address).unwrap();
-        },
-        |world| world.now_ms += APPROVAL_MS + 3_600_000,
-        |world| world.require_all_of(2, [12, 13, 14]),
-    ];
+    let events: [fn(&mut World); 2] =
+        [|world| world.now_ms += APPROVAL_MS + 3_600_000, |world| world.require_all_of(2, [12, 13, 14])];
     for event in events {
         let mut world = World::with_keys(&[1]);
         world.require_all();
@@ -204,14 +199,15 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
     let (now_ms, member) = (world.state.meta.stamp_ms, world.state.members[&id(1)].profile.number);
     let close = |world: &World, rate, until_ms| {
         let until = Some(CutOff::new(until_ms, 0, [(member, Points(20))]));
-        let (price, digest) =
-            (Price::new(Basis::Rate, rate, Decimals::new(2)).ok(), world.state.payout_digest(until.as_ref()));
-        PayoutRequest { price, until, digest, ..PayoutRequest::new("march", 0) }.into_operation()
+        let price = Price::new(Basis::Rate, rate, Decimals::new(2)).ok();
+        previewed(&world.state, PayoutRequest { price, until, ..PayoutRequest::new("march", 0) }).into_operation()
     };
     let number = world.ask_approvers(&close(&world, "0.5", now_ms));
     let fields = world.signed_fields(number);
     assert!(
-        fields.contains("price: 0.5 for each point") && fields.contains(r#"worth 10:","20 points to bank 1"#),
+        fields.contains("price: 0.5 for each point")
+            && fields.contains("worth 10")
+            && fields.contains("20 points to bank 1"),
         "{fields}"
     );
     world.settle(&SimulatedRound::default());
@@ -231,6 +227,71 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
     let number = world.ask_approvers(&without_cut_off);
     world.settle(&SimulatedRound::default());
     assert_eq!(world.ask_approvers(&without_cut_off), number);
+}
+
+impl World {
+    fn approve_all(&mut self, operation: &Operation) -> u64 {
+        let number = self.ask_approvers(operation);
+        self.submit(CHANGE_APPROVAL_TYPE, &[11, 12], &self.signed_fields(number)).unwrap();
+        number
+    }
+
+    fn request_about(&mut self, payload_type: &str, key: u8, sequence: u64, field: &str) {
+        self.submit(payload_type, &[key], &format!(r#""node":"{}","sequence":{sequence},{field}"#, id(key))).unwrap();
+    }
+
+    fn void_cause(&self, number: u64) -> Option<Void> {
+        self.state.void_cause(self.state.change_requests(0).find(|request| request.number == number).unwrap())
+    }
+}
+
+#[test]
+fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
+    let mut world = World::with_keys(&[1, 2, 3, 4, 5]);
+    for key in 1..=4 {
+        world.request_about(PAYOUT_ADDRESS_TYPE, key, 1, &format!(r#""address":"bank {key}""#));
+    }
+    world.require_all();
+    let price = Price::new(Basis::Budget, "100", Decimals::new(0)).ok();
+    let terms = PayoutRequest { price, ..PayoutRequest::new("march", 0) };
+    let (number, requested_ms) = (world.approve_all(&terms.clone().into_operation()), world.state.meta.stamp_ms);
+    let words = world.signed_fields(number);
+
+    world.approve_all(&compensation(1_000));
+    world.operate("", compensation(1_000)).reply.unwrap();
+    world.request_about(PAYOUT_ADDRESS_TYPE, 2, 2, r#""address":"thief""#);
+    world.request_about(CLAIM_TYPE, 3, 1, r#""amount":15"#);
+    world.operate("", Operation::Expel(id(4))).reply.unwrap();
+    world.request_about(PAYOUT_ADDRESS_TYPE, 5, 1, r#""address":"late""#);
+    world.settle(&SimulatedRound::default());
+    assert_eq!(world.void_cause(number), None);
+
+    let (payout, rows) = close_with(&mut world, terms);
+    let paid = rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position));
+    let paid: Vec<_> = paid.map(|(_, row)| (row.node, row.points, payout.amount_of(row))).collect();
+    assert_eq!(paid, [(id(1), Points(20), Some(25))], "neither more points nor a larger share of the budget");
+    assert!(words.contains(&rows_line(payout.digest)) && rows.len() == 4, "{words}");
+    assert_eq!([1, 2, 3].map(|key| world.state.members[&id(key)].hot.earned.0), [1_010, 30, 15]);
+    assert_eq!((payout.until_ms, world.state.attachments.len()), (Some(requested_ms), 0));
+    world.check_consistency();
+}
+
+#[test]
+fn a_request_that_no_change_can_use_is_void() {
+    let mut world = with_address();
+    world.require_all();
+    let close = |name: &str| PayoutRequest { price: rate("1"), ..PayoutRequest::new(name, 0) }.into_operation();
+    let set = |value| Operation::ChangeSettings(interval(value));
+    for (operation, other, cause) in
+        [(close("march"), close("march-b"), Void::OtherPayout), (set("5000"), set("4000"), Void::Outdated)]
+    {
+        let number = world.approve_all(&operation);
+        world.approve_all(&other);
+        assert_eq!(world.void_cause(number), None);
+        world.operate("", other).reply.unwrap();
+        assert_eq!(world.void_cause(number), Some(cause));
+        assert_ne!(world.ask_approvers(&operation), number);
+    }
 }
 
 #[test]

@@ -14,21 +14,26 @@ use crate::base::limits::APPROVAL_RECEIVERS;
 use crate::members::admission::Terms;
 use crate::points::amounts::{Basis, Price};
 use crate::points::compensate::content_key;
-use crate::points::payout::{PayoutPlan, PayoutRequest, PayoutRow};
+use crate::points::payout::{Payout, PayoutPlan, PayoutRequest, PayoutRow};
 use crate::points::receipts::content_digest;
-use crate::{Compensation, Digest, NodeId, Operation, Points, Rejection, SettingChange, State};
+use crate::{Compensation, Digest, FeatureLevel, NodeId, Operation, Points, Rejection, SettingChange, State};
+
+/// The start of the words that close a payout.
+pub(super) const CLOSE_SUMMARY: &str = "Close the payout ";
 
 /// A change in plain words.
 pub(super) struct Words {
     /// A summary, then the details. A repetition must have the same ones.
     pub(super) binding: Vec<String>,
-    /// The amounts at this time, which rounds and claims may change while the approvers read.
+    /// Further lines that help the approvers, and that a repetition need not have.
     pub(super) estimate: Vec<String>,
+    /// The payout that the change closes.
+    pub(super) payout: Option<(Payout, Vec<PayoutRow>)>,
 }
 
 impl Words {
     fn new(summary: String, details: impl IntoIterator<Item = String>) -> Self {
-        Self { binding: [summary].into_iter().chain(details).collect(), estimate: Vec::new() }
+        Self { binding: [summary].into_iter().chain(details).collect(), estimate: Vec::new(), payout: None }
     }
 }
 
@@ -69,10 +74,11 @@ impl State {
         Ok(Words::new(format!("Compensate with {points} in {count}{again}"), nodes.chain([digest])))
     }
 
-    /// Binds the terms, and all else that an operator can change. The points follow from these.
+    /// Binds the terms and the rows. At feature level 6, it binds the addresses and compensations instead of the rows.
     fn describe_close(&self, request: &PayoutRequest) -> Result<Option<Words>, Rejection> {
         let PayoutPlan::New(payout, rows) = self.plan_payout(request)? else { return Ok(None) };
-        let until = payout.until_ms.map(|ms| format!(" before {}", format_utc(ms))).unwrap_or_default();
+        let until_ms = request.until.as_ref().map(|until| until.time_ms);
+        let until = until_ms.map(|ms| format!(" before {}", format_utc(ms))).unwrap_or_default();
         let price = payout.price.as_ref().map_or_else(
             || "no price".into(),
             |Price { basis, value, decimals }| {
@@ -80,27 +86,29 @@ impl State {
                 format!("price: {value} {what}, with {} decimals", decimals.get())
             },
         );
-        let digest = content_digest(&(payout.until_ms, self.payout_digest(request.until.as_ref())));
-        let words = Words::new(
-            format!("Close the payout {} with all points earned{until}", payout.name),
-            [
-                price,
-                format!("minimum: {}", pluralize(&payout.minimum, "point", "points")),
-                format!("digest of the addresses and compensations: {digest}"),
-            ],
-        );
+        let minimum = format!("minimum: {}", pluralize(&payout.minimum, "point", "points"));
         let points = payout.paid.points.0.unsigned_abs();
         let cost =
             |price: &Price| Some(format!(", worth {}", price.decimals.format(price.amount(points, points).ok()?)));
         let cost = payout.price.as_ref().and_then(cost).unwrap_or_default();
-        let total = format!("when requested, it would have paid {}{cost}:", payout.paid.describe());
         // Everybody can read a request.
         let addresses = if self.hides_payout_addresses() {
             receivers(rows.iter().map(|row| (row.node, row.points)))
         } else {
             receivers(rows.iter().map(|row| (row.address.as_str(), row.points)))
         };
-        Ok(Some(Words { estimate: [total].into_iter().chain(addresses).collect(), ..words }))
+        let (name, paid) = (&payout.name, payout.paid.describe());
+        if !self.has_level(FeatureLevel::SEVEN) {
+            let digest = content_digest(&(until_ms, self.payout_digest(request.until.as_ref(), &rows)));
+            let details = [price, minimum, format!("digest of the addresses and compensations: {digest}")];
+            let words = Words::new(format!("{CLOSE_SUMMARY}{name} with all points earned{until}"), details);
+            let total = format!("when requested, it would have paid {paid}{cost}:");
+            return Ok(Some(Words { estimate: [total].into_iter().chain(addresses).collect(), ..words }));
+        }
+        let period = if until.is_empty() { "period: until this request".into() } else { format!("period:{until}") };
+        let details = [period, price, minimum, rows_line(payout.digest)];
+        let words = Words::new(format!("{CLOSE_SUMMARY}{name} with {paid}{cost}"), details);
+        Ok(Some(Words { estimate: addresses.collect(), payout: Some((payout, rows)), ..words }))
     }
 
     fn describe_return(&self, name: &str, rows: &[(u32, PayoutRow)]) -> Result<Option<Words>, Rejection> {
@@ -124,6 +132,11 @@ impl State {
         self.check_terms(node, terms)?;
         Ok(Words::new(format!("{what}{}", terms.describe()), ["the owner chooses where the pay goes".to_string()]))
     }
+}
+
+/// The line that binds the rows of a payout with this digest. A client checks the rows that it shows against it.
+pub fn rows_line(digest: Digest) -> String {
+    format!("digest of the rows: {digest}")
 }
 
 /// The keys or addresses that get the most points, and the sum of the others. Names are left out, because nodes choose them.

@@ -1,43 +1,38 @@
-//! Applies decisions again that followed a backup. They come from a later state of the cluster, in the surviving files of a super.
+//! Applies decisions again that followed a backup. The [plan](super::plan) takes them from a later state of the cluster.
 //!
 //! Each step is a command, so that an audit derives the same state. Steps carry no signatures of owners or approvers. They are
 //! therefore accepted only between the restore and the first leader.
-//!
-//! Invariant: no point that the later state has paid out can be paid out again, unless a [`Finding`] says so.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use minicbor::{Decode, Encode};
 
-use super::report::{Finding, RestoreReport, Subject};
-use crate::base::limits::RETURNED_ROWS;
-use crate::members::Hot;
+use super::report::{Difference, Finding, Subject};
+use crate::base::format::{format_utc, pluralize};
+use crate::checks::service::Endpoint;
 use crate::members::admission::{FormerMember, KeyStatus};
-use crate::members::owner::OwnerChange;
 use crate::members::owner::key::OwnerKey;
+use crate::members::owner::maintenance::Window;
+use crate::members::owner::{OwnerChange, OwnerData, Retirement};
+use crate::members::{Absence, Hot, LastClaim};
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
-use crate::policies::decide::Slot;
 use crate::{
-    ChangeSubject, ClusterEvent, Effects, LedgerLine, LineKind, NodeId, Operation, Points, Rejection, Reply,
-    SettingChange, State,
+    ChangeSubject, ClusterEvent, Effects, FeatureLevel, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
+    RowWrite, SettingChange, State,
 };
 
-/// The settings that are applied again. They keep data private, which cannot wait for an admin.
-const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
-
-/// One step; see [`Operation::Recover`].
+/// One step; see [`Operation::Recover`](crate::Operation::Recover).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Recovery {
-    /// The time of the later state, ms since 1970, and its differences that no step applies.
+    /// The time of the later state, ms since 1970. At feature level 6, also its differences that no step applies.
     #[n(0)]
     Begin(#[n(0)] u64, #[n(1)] Vec<Finding>),
     /// The owner and the payout address of a key. A key that is no member gets them when it joins.
@@ -52,132 +47,102 @@ pub enum Recovery {
     Setting(#[n(0)] SettingChange),
     #[n(5)]
     Payout(#[n(0)] Payout, #[n(1)] Vec<PayoutRow>),
-    /// As [`Operation::ReturnPayout`].
+    /// As [`Operation::ReturnPayout`](crate::Operation::ReturnPayout), with [`Payout::returned_after`].
     #[n(6)]
-    Return(#[n(0)] String, #[n(1)] Vec<(u32, PayoutRow)>),
+    Return(#[n(0)] String, #[n(1)] Vec<(u32, PayoutRow)>, #[n(2)] Option<u32>),
+    /// The first key is replaced by the second one at the next settlement.
+    #[n(7)]
+    NextKey(#[n(0)] NodeId, #[n(1)] NodeId),
+    /// A member that joined after the backup, with its former keys. It is out of the queue until it returns.
+    #[n(8)]
+    Member(#[n(0)] Join, #[n(1)] Vec<(NodeId, u64)>),
+    #[n(9)]
+    Removal(#[n(0)] NodeId),
+    #[n(10)]
+    Claim(#[n(0)] ClaimAgain),
+    /// Earned points go back to the treasury.
+    #[n(11)]
+    Deduction(#[n(0)] NodeId, #[n(1)] Points),
+    /// A wallet gets this balance. The treasury pays or takes the difference.
+    #[n(12)]
+    Wallet(#[n(0)] NodeId, #[n(1)] Points),
+    #[n(13)]
+    Maintenance(#[n(0)] NodeId, #[n(1)] Vec<Window>),
+    #[n(14)]
+    Retirement(#[n(0)] NodeId, #[n(1)] Retirement),
+    #[n(15)]
+    Class(#[n(0)] NodeId, #[n(1)] u32),
+    #[n(16)]
+    Endpoint(#[n(0)] NodeId, #[n(1)] Option<Endpoint>),
+    /// An operator's ban, with its remaining rounds and its reason.
+    #[n(17)]
+    Ban(#[n(0)] NodeId, #[n(1)] u64, #[n(2)] String),
+    #[n(18)]
+    Lift(#[n(0)] NodeId),
+    /// Differences that remain after all other steps.
+    #[n(19)]
+    Lost(#[n(0)] Vec<Difference>),
+}
+
+/// The claims of a member since the backup, as one.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ClaimAgain {
+    #[n(0)]
+    pub node: NodeId,
+    /// The wallet.
+    #[n(1)]
+    pub to: NodeId,
+    #[n(2)]
+    pub points: Points,
+    /// The member's last claim in the later state, which has the total of its claims.
+    #[n(3)]
+    pub last: Option<Box<LastClaim>>,
+}
+
+impl Recovery {
+    /// The line of the report for this step.
+    fn difference(&self, now_ms: u64) -> Option<Difference> {
+        Some(match self {
+            Self::Begin(..) | Self::Lost(_) => return None,
+            Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
+            Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
+                Difference::applied(Subject::KeyReplacements, old, format!("by {by}"))
+            }
+            Self::Key(node, _) => Difference::applied(Subject::Expulsions, node, ""),
+            Self::Approvers(list) => Difference::applied(Subject::Approvers, format!("version {}", list.version), ""),
+            Self::Setting(SettingChange { key, value }) => {
+                Difference::applied(Subject::Settings, format!("{key} = {value}"), "")
+            }
+            Self::Payout(payout, _) => Difference::applied(Subject::Payouts, &payout.name, payout.paid.describe()),
+            Self::Return(name, rows, _) => {
+                Difference::applied(Subject::Returns, name, pluralize(&rows.len(), "row", "rows"))
+            }
+            Self::Member(join, _) => Difference::applied(Subject::Joins, join.node, ""),
+            Self::Removal(node) => Difference::applied(Subject::Removals, node, ""),
+            Self::Claim(claim) => Difference::applied(Subject::Claims, claim.node, "").with_points(claim.points),
+            Self::Deduction(node, points) => Difference::applied(Subject::Deductions, node, "").with_points(*points),
+            Self::Wallet(key, points) => Difference::applied(Subject::Wallets, key, "its balance").with_points(*points),
+            Self::Maintenance(node, windows) => {
+                let next = windows.iter().find(|window| window.end_ms > now_ms);
+                let describe = |it: &Window| format!("from {} to {}", format_utc(it.start_ms), format_utc(it.end_ms));
+                Difference::applied(Subject::Maintenance, node, next.map(describe).unwrap_or_default())
+            }
+            Self::Retirement(node, _) => Difference::applied(Subject::Retirements, node, ""),
+            Self::Class(node, class) => Difference::applied(Subject::Classes, node, format!("class {class}")),
+            Self::Endpoint(node, Some(endpoint)) => {
+                Difference::applied(Subject::Endpoints, node, format!("{endpoint}"))
+            }
+            Self::Endpoint(node, None) => Difference::applied(Subject::Endpoints, node, "none"),
+            Self::Ban(node, rounds, _) => {
+                Difference::applied(Subject::Bans, node, format!("banned for {}", pluralize(rounds, "round", "rounds")))
+            }
+            Self::Lift(node) => Difference::applied(Subject::Bans, node, "lifted"),
+        })
+    }
 }
 
 impl State {
-    /// Whether this state is that of `backup`, or came after it.
-    pub fn continues(&self, backup: &Self) -> bool {
-        if self.meta.cluster == backup.meta.cluster {
-            return self.meta.applied >= backup.meta.applied;
-        }
-        // A first attempt may have restored an older backup, whose decisions would replace newer ones.
-        let is_older = |it: &RestoreReport| it.recovered_until_ms.unwrap_or(it.backup_ms) < backup.meta.stamp_ms;
-        self.ancestors().contains(&backup.meta.cluster.genesis) && !self.unconfirmed_restore().is_some_and(is_older)
-    }
-
-    /// The operations that follow the restore of this state. `later` [continues](State::continues) it, and `rows_of` reads
-    /// the rows of a payout of `later`.
-    pub fn plan_recovery<E>(
-        &self,
-        later: &Self,
-        mut rows_of: impl FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
-    ) -> Result<Vec<Operation>, E> {
-        let mut steps = Vec::from([Recovery::Begin(later.meta.stamp_ms, self.lost_changes(later))]);
-        // Owners come before keys, because the owner decides whether a wallet follows a replaced key.
-        steps.extend(self.changed_owners(later));
-        let mut keys: Vec<_> = later
-            .key_statuses()
-            .filter(|(key, _)| later.check_key(key).is_err() && later.check_key(key) != self.check_key(key))
-            .map(|(key, status)| (*key, status.clone()))
-            .collect();
-        // The new key of a replacement may have been replaced or expelled afterwards.
-        keys.sort_by_cached_key(|(key, _)| Reverse(later.key_chain(key).count()));
-        let announced = later.meta.key_replacements.iter().flatten().filter(|(old, _)| later.check_key(old).is_ok());
-        keys.extend(announced.map(|&(old, by)| (old, KeyStatus::Replaced { time_ms: later.meta.stamp_ms, by })));
-        steps.extend(keys.into_iter().map(|(key, status)| Recovery::Key(key, status)));
-        let approvers = later.meta.approvers.clone().filter(|list| self.meta.approvers.as_ref() != Some(list));
-        steps.extend(approvers.map(Recovery::Approvers));
-        steps.extend(self.settings_changed_in(later).filter(|it| PRIVACY.contains(&&*it.key)).map(Recovery::Setting));
-        let known: BTreeMap<_, _> = self.payouts.values().map(|it| ((&it.name, it.digest), it)).collect();
-        for payout in later.payouts.values() {
-            let known = known.get(&(&payout.name, payout.digest));
-            if known.is_some_and(|known| known.returned == payout.returned) {
-                continue;
-            }
-            let rows = rows_of(payout)?;
-            let is_new = |at: usize| payout.is_returned(at) && !known.is_some_and(|known| known.is_returned(at));
-            let returned: Vec<_> = (0_u32..)
-                .zip(&rows)
-                .filter(|(at, _)| is_new(*at as usize))
-                .map(|(at, row)| (at, row.clone()))
-                .collect();
-            steps.extend(known.is_none().then(|| Recovery::Payout(payout.clone(), rows)));
-            // The next payout may have paid the returned points, so they must be back before it.
-            steps.extend(returned.chunks(RETURNED_ROWS).map(|rows| Recovery::Return(payout.name.clone(), rows.into())));
-        }
-        Ok(steps.into_iter().map(|step| Operation::Recover(Box::new(step))).collect())
-    }
-
-    /// The owner and the payout address of a member, also of a removed one.
-    fn owner_and_address(&self, key: &NodeId) -> Option<(Option<&OwnerKey>, Option<&PayoutAddress>)> {
-        match self.members.get(key) {
-            Some(member) => Some((member.profile.owner().and_then(|data| data.key.as_ref()), member.payout_address())),
-            None => self.former_member(key).map(|former| (former.owner.as_ref(), former.payout_address.as_ref())),
-        }
-    }
-
-    /// Those of these keys of `later` that are no members of this state, under any key.
-    fn new_keys<'a>(&self, later: &Self, keys: impl Iterator<Item = &'a NodeId>) -> Vec<NodeId> {
-        let known: BTreeSet<NodeId> = self.members.keys().map(|key| later.latest_key(key)).collect();
-        keys.filter(|key| !known.contains(*key)).copied().collect()
-    }
-
-    fn changed_owners(&self, later: &Self) -> Vec<Recovery> {
-        let step = |key: NodeId| {
-            let (owner, address) = later.owner_and_address(&later.latest_key(&key))?;
-            let (old_owner, old_address) = self.owner_and_address(&key).unwrap_or_default();
-            let differs = (owner.map(|it| it.key), address) != (old_owner.map(|it| it.key), old_address);
-            differs.then(|| Recovery::Owner(key, owner.cloned(), address.cloned()))
-        };
-        // A member may have come and gone since the backup.
-        let removed = later.wallets.keys().filter(|key| later.former_member(key).is_some());
-        self.members
-            .keys()
-            .copied()
-            .chain(self.new_keys(later, later.members.keys().chain(removed)))
-            .filter_map(step)
-            .collect()
-    }
-
-    fn settings_changed_in(&self, later: &Self) -> impl Iterator<Item = SettingChange> + use<> {
-        let pairs = self.latest_settings().entries().into_iter().zip(later.latest_settings().entries());
-        pairs.filter(|(old, new)| old != new).map(|(_, (key, value))| SettingChange { key: key.into(), value })
-    }
-
-    fn lost_changes(&self, later: &Self) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        let mut lose = |subject, name: String| Finding::add(&mut findings, subject, false, name);
-        self.new_keys(later, later.members.keys()).iter().for_each(|key| lose(Subject::Joins, key.to_string()));
-        for key in self.members.keys().filter(|key| !self.is_retired(key) && later.is_retired(&later.latest_key(key))) {
-            lose(Subject::Retirements, key.to_string());
-        }
-        for (key, status) in later.key_statuses().chain(self.key_statuses()) {
-            let is_admitted = matches!(status, KeyStatus::Admitted(_)) && self.key_status(key) != Some(status);
-            let is_back =
-                self.check_key(key).is_err() && later.members.contains_key(key) && later.check_key(key).is_ok();
-            if is_admitted || is_back {
-                lose(Subject::Admissions, key.to_string());
-            }
-        }
-        for paid in later.meta.compensated.0.iter().filter(|paid| !self.meta.compensated.0.contains(paid)) {
-            lose(Subject::Compensations, format!("after round {}", paid.round));
-        }
-        for SettingChange { key, value } in self.settings_changed_in(later).filter(|it| !PRIVACY.contains(&&*it.key)) {
-            lose(Subject::Settings, format!("{key} = {value}"));
-        }
-        for slot in Slot::ALL.into_iter().filter(|slot| self.slot(*slot).row.active != later.slot(*slot).row.active) {
-            lose(Subject::Policies, slot.to_string());
-        }
-        if later.unconfirmed_restore().is_some() {
-            lose(Subject::Restores, later.meta.cluster.to_string());
-        }
-        findings
-    }
-
-    /// Applies a step, and reports it. A step that does not fit this state is reported as not applied.
+    /// Applies a step, and reports it. A step that does not fit this state changes nothing.
     pub(crate) fn recover(
         &mut self,
         step: &Recovery,
@@ -187,50 +152,161 @@ impl State {
         if self.meta.leader.is_some() || self.unconfirmed_restore().is_none() {
             return Err(Rejection::AlreadyFounded);
         }
-        let (subject, name, is_applied) = match step {
+        let is_applied = self.apply_step(step, decision, fx);
+        // From feature level 7 on, the last steps list all that is not applied.
+        if let Some(difference) = step.difference(self.meta.stamp_ms)
+            && (is_applied || !self.has_level(FeatureLevel::SEVEN))
+        {
+            self.report_differences(Vec::from([Difference { is_applied, ..difference }]), fx);
+        }
+        Ok(Reply::Done)
+    }
+
+    fn apply_step(&mut self, step: &Recovery, decision: Decision<'_>, fx: &mut Effects) -> bool {
+        match step {
             Recovery::Begin(until_ms, findings) => {
                 if let Some(report) = self.restore_report() {
                     report.recovered_until_ms = Some(*until_ms);
                     report.findings.extend_from_slice(findings);
                 }
-                return Ok(Reply::Done);
             }
-            Recovery::Owner(node, owner, address) => {
-                self.recover_owner(*node, owner.clone(), address.clone(), fx);
-                (Subject::Owners, node.to_string(), true)
-            }
-            Recovery::Key(old, KeyStatus::Replaced { by, .. }) => {
-                (Subject::KeyReplacements, old.to_string(), self.recover_key(*old, *by, fx))
-            }
+            Recovery::Lost(differences) => self.report_differences(differences.clone(), fx),
+            Recovery::Owner(node, owner, address) => self.recover_owner(*node, owner.clone(), address.clone(), fx),
+            Recovery::Key(old, KeyStatus::Replaced { by, .. }) => return self.recover_key(*old, *by, fx),
             Recovery::Key(node, status) => {
                 // The restore has taken all members out of the queue.
                 self.set_key_status(*node, Some(status.clone()), fx);
                 decision.log_change(ChangeSubject::Expulsion(*node), String::new(), "expelled".into(), fx);
-                (Subject::Expulsions, node.to_string(), true)
             }
+            Recovery::NextKey(old, new) => self.meta.key_replacements.get_or_insert_default().push((*old, *new)),
             Recovery::Approvers(list) => {
                 let from = self.meta.approvers.replace(list.clone()).unwrap_or_default().describe();
                 decision.log_change(ChangeSubject::Approvers, from, list.describe(), fx);
-                (Subject::Approvers, format!("version {}", list.version), true)
             }
             Recovery::Setting(change) => {
-                let is_applied = self.change_settings(core::slice::from_ref(change), decision, fx).is_ok();
-                (Subject::Settings, format!("{} = {}", change.key, change.value), is_applied)
+                return self.change_settings(core::slice::from_ref(change), decision, fx).is_ok();
             }
-            Recovery::Payout(payout, rows) => {
-                (Subject::Payouts, payout.name.clone(), self.recover_payout(payout, rows, decision, fx))
-            }
-            Recovery::Return(name, rows) => {
-                // A payout that could not be applied may have the name of another one.
+            Recovery::Payout(payout, rows) => return self.recover_payout(payout, rows, decision, fx),
+            Recovery::Return(name, rows, after) => {
+                // At feature level 6, a payout that could not be applied may have the name of another one.
                 let is_lost = |it: &Finding| (it.subject, it.is_applied) == (Subject::Payouts, false);
                 let fits = self.unconfirmed_restore().is_some_and(|report| !report.findings.iter().any(is_lost));
-                (Subject::Returns, name.clone(), fits && self.return_payout(name, rows, decision, fx).is_ok())
+                return fits && self.return_payout(name, rows, *after, decision, fx).is_ok();
             }
-        };
-        if let Some(report) = self.restore_report() {
-            Finding::add(&mut report.findings, subject, is_applied, name);
+            Recovery::Member(join, former_keys) => return self.recover_member(join, former_keys, fx),
+            Recovery::Removal(node) => self.forget_member(*node, fx),
+            Recovery::Claim(claim) => return self.recover_claim(claim, fx),
+            Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
+            Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
+            Recovery::Maintenance(node, windows) => {
+                return self.change_owner_data(*node, |data| data.windows.clone_from(windows), fx);
+            }
+            Recovery::Retirement(node, retirement) => {
+                return self.change_owner_data(*node, |data| data.retirement = Some(retirement.clone()), fx);
+            }
+            Recovery::Class(node, class) => return self.set_class(*node, *class, decision, fx).is_ok(),
+            Recovery::Endpoint(node, endpoint) => {
+                return self.approve_endpoint(node, endpoint.as_ref(), decision, fx).is_ok();
+            }
+            Recovery::Ban(node, rounds, reason) => {
+                let rounds = self.meta.settings.ban_rounds(*rounds);
+                return self.ban_node(*node, rounds, Decision { reason, ..decision }, fx).is_ok();
+            }
+            Recovery::Lift(node) => return self.lift_nodes(&[*node], decision, fx).is_ok(),
         }
-        Ok(Reply::Done)
+        true
+    }
+
+    fn change_owner_data(&mut self, node: NodeId, change: impl FnOnce(&mut OwnerData), fx: &mut Effects) -> bool {
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        change(member.profile.owner.get_or_insert_default());
+        fx.store_profile(node, member);
+        true
+    }
+
+    fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], fx: &mut Effects) -> bool {
+        let (node, settled) = (join.node, self.meta.settled);
+        let is_full = self.members.len() as u64 >= self.meta.settings.known_members();
+        if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
+            return false;
+        }
+        let group = self.update_network_group(join);
+        self.add_member(join, group, join.now_ms);
+        self.restore_owner(node, fx);
+        if matches!(self.key_status(&node), Some(KeyStatus::Admitted(_))) {
+            self.set_key_status(node, None, fx);
+        }
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        member.hot.left_at = settled;
+        member.hot.absence = Absence::RemovedBySupers;
+        member.profile.change_service(settled, |_, data| data.declared.clone_from(&join.service));
+        if !former_keys.is_empty() {
+            member.profile.owner.get_or_insert_default().former_keys = Some(former_keys.into());
+        }
+        fx.store_hot(member.profile.number);
+        fx.store_profile(node, member);
+        true
+    }
+
+    /// Issues the points that a member lacks for a payout or a claim. It earned them after the backup.
+    fn issue_lacking(&mut self, node: NodeId, needed: Points, purpose: &str, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node) else { return };
+        let lacking = needed.minus(member.hot.earned);
+        let issued = self.meta.issue(&mut member.hot, lacking);
+        let line = self.ledger_line(
+            LineKind::Compensation,
+            Account::Treasury,
+            Account::Earned(node),
+            issued,
+            self.meta.stamp_ms,
+        );
+        fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
+    }
+
+    fn recover_claim(&mut self, claim: &ClaimAgain, fx: &mut Effects) -> bool {
+        let (node, settled) = (claim.node, self.meta.settled);
+        self.issue_lacking(node, claim.points, "claimed", fx);
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        let points = claim.points.min(member.hot.earned);
+        member.hot.earned = member.hot.earned.minus(points);
+        member.hot.claimed = member.hot.claimed.plus(points);
+        if let Some(last) = &claim.last {
+            let first = || Box::new(LastClaim { round: settled, since_round: 0, ..(**last).clone() });
+            member.profile.claim.get_or_insert_with(first).total = last.total;
+        }
+        fx.store_hot(member.profile.number);
+        fx.store_profile(node, member);
+        self.change_wallet(claim.to, |wallet| wallet.credit(points), fx);
+        self.add_recovery_line(LineKind::Claim, Account::Earned(node), Account::Wallet(claim.to), points, fx);
+        true
+    }
+
+    fn deduct(&mut self, node: NodeId, points: Points, fx: &mut Effects) -> bool {
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        let taken = self.meta.take(&mut member.hot, points);
+        fx.store_hot(member.profile.number);
+        self.add_recovery_line(LineKind::Penalty, Account::Earned(node), Account::Treasury, taken, fx);
+        true
+    }
+
+    fn recover_wallet(&mut self, key: NodeId, balance: Points, fx: &mut Effects) {
+        let (before, now_ms) = (self.wallet_balance(&key), self.meta.stamp_ms);
+        if balance > before {
+            let points = self.meta.issue(&mut Hot::default(), balance.minus(before));
+            self.change_wallet(key, |wallet| wallet.credit(points), fx);
+            self.add_recovery_line(LineKind::Transfer, Account::Treasury, Account::Wallet(key), points, fx);
+        } else if let Some(wallet) = self.wallets.get_mut(&key) {
+            let points = before.minus(balance.max(Points::ZERO));
+            wallet.take(points, now_ms);
+            fx.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
+            self.meta.treasury = self.meta.treasury.plus(points);
+            self.add_recovery_line(LineKind::Transfer, Account::Wallet(key), Account::Treasury, points, fx);
+        }
+    }
+
+    fn add_recovery_line(&self, kind: LineKind, from: Account, to: Account, points: Points, fx: &mut Effects) {
+        let line = self.ledger_line(kind, from, to, points, self.meta.stamp_ms);
+        fx.add_line(LedgerLine { reason: "it followed the restored backup".into(), ..line });
     }
 
     fn recover_owner(
@@ -286,17 +362,16 @@ impl State {
             let points = due.entry(self.latest_key(&row.node)).or_insert(Points::ZERO);
             *points = points.plus(row.points);
         }
+        let purpose = format!("paid by {}", payout.name);
         for (node, points) in due {
-            let (kind, to, issued) = match self.members.get_mut(&node) {
-                Some(member) => {
-                    let lacking = points.minus(member.hot.earned);
-                    (LineKind::Compensation, Account::Earned(node), self.meta.issue(&mut member.hot, lacking))
-                }
-                None => (LineKind::Payout, Account::Paid, self.meta.issue(&mut Hot::default(), points)),
-            };
-            let line = self.ledger_line(kind, Account::Treasury, to, issued, self.meta.stamp_ms);
-            let reason = format!("earned after the restored backup, and paid by {}", payout.name);
-            fx.add_line(LedgerLine { reason, ..line });
+            if self.members.contains_key(&node) {
+                self.issue_lacking(node, points, &purpose, fx);
+            } else {
+                let issued = self.meta.issue(&mut Hot::default(), points);
+                let line =
+                    self.ledger_line(LineKind::Payout, Account::Treasury, Account::Paid, issued, self.meta.stamp_ms);
+                fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
+            }
         }
         let (number, round) = (self.payouts.len() as u32 + 1, self.meta.settled);
         self.pay_rows(Payout { number, round, index: fx.index, returned: None, ..payout.clone() }, rows.into(), fx);

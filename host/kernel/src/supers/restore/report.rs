@@ -1,17 +1,18 @@
-//! What a restore may have lost. The cluster closes no payout until an admin has confirmed this report.
+//! What followed the backup of a restored cluster. The cluster closes no payout until an admin has confirmed this report.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::machine::attachment::Attachment;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Reply, State};
+use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Points, Reply, State};
 
-/// Names that a finding stores. The report is in the row that every command writes.
-const EXAMPLES: usize = 5;
+/// Names that a [`Finding`] has.
+pub const EXAMPLES: usize = 5;
 
-/// The report of a restore that no admin has confirmed.
+/// The report of a restore. [`State::restore_differences`] has its list.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreReport {
     /// The cluster's time in the backup, ms since 1970.
@@ -23,19 +24,40 @@ pub struct RestoreReport {
     /// The time of the state from which decisions were [recovered](super::recovery); `None` if there was none.
     #[n(2)]
     pub recovered_until_ms: Option<u64>,
+    /// All that a restore at feature level 6 has stored of its list; empty from level 7 on.
     #[n(3)]
     pub findings: Vec<Finding>,
 }
 
 crate::named_enum! {
     /// A kind of change that followed a backup.
-    #[derive(Encode, Decode)]
+    #[derive(PartialOrd, Ord, Encode, Decode)]
     #[cbor(index_only)]
     pub enum Subject {
         #[n(0)]
         Payouts = "payouts",
         #[n(1)]
         Returns = "returns",
+        /// Earned points that a member had in the later state, and lacks.
+        #[n(13)]
+        Points = "points",
+        #[n(11)]
+        Compensations = "compensations",
+        #[n(14)]
+        Claims = "claims",
+        /// Penalties, and whatever else has lowered the earned points of a member.
+        #[n(15)]
+        Deductions = "deductions",
+        #[n(16)]
+        Wallets = "wallets",
+        #[n(8)]
+        Joins = "joins",
+        #[n(17)]
+        Removals = "removals",
+        #[n(10)]
+        Retirements = "retirements",
+        #[n(9)]
+        Admissions = "admissions",
         #[n(2)]
         Expulsions = "expulsions",
         #[n(3)]
@@ -43,27 +65,82 @@ crate::named_enum! {
         /// Owner keys and payout addresses.
         #[n(4)]
         Owners = "owners_and_addresses",
+        #[n(18)]
+        Maintenance = "maintenance",
+        #[n(19)]
+        Endpoints = "endpoints",
+        #[n(20)]
+        Classes = "classes",
+        /// Bans and suspensions that began or ended.
+        #[n(21)]
+        Bans = "bans",
+        #[n(22)]
+        Objections = "objections",
         #[n(5)]
         Approvers = "approvers",
+        /// Changes that waited for approvals.
+        #[n(23)]
+        Requests = "requests",
         #[n(6)]
         Settings = "settings",
         #[n(7)]
         Policies = "policies",
-        #[n(8)]
-        Joins = "joins",
-        #[n(9)]
-        Admissions = "admissions",
-        #[n(10)]
-        Retirements = "retirements",
-        #[n(11)]
-        Compensations = "compensations",
-        /// Earlier restores that nobody confirmed. Their losses are unknown.
+        #[n(24)]
+        Supers = "supers",
+        #[n(25)]
+        Validators = "validators",
+        #[n(26)]
+        Operators = "operators",
+        /// Join tokens and invitations.
+        #[n(27)]
+        Tokens = "tokens",
+        #[n(28)]
+        Records = "records",
+        /// Earlier restores that nobody confirmed.
         #[n(12)]
         Restores = "unconfirmed_restores",
     }
 }
 
-/// The changes of one kind that were applied again, or those that were not.
+/// One difference between the backup and the later state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Difference {
+    #[n(0)]
+    pub subject: Subject,
+    /// Whether the restored cluster has this change again.
+    #[n(1)]
+    pub is_applied: bool,
+    /// The key of the node or wallet, or else the name of what has changed.
+    #[n(2)]
+    pub name: String,
+    /// The change in words; may be empty.
+    #[n(3)]
+    pub detail: String,
+    /// The points that it is about.
+    #[n(4)]
+    pub points: Option<Points>,
+}
+
+impl Difference {
+    pub(super) fn lost(subject: Subject, name: impl ToString, detail: impl Into<String>) -> Self {
+        Self { subject, is_applied: false, name: name.to_string(), detail: detail.into(), points: None }
+    }
+
+    pub(super) fn applied(subject: Subject, name: impl ToString, detail: impl Into<String>) -> Self {
+        Self { is_applied: true, ..Self::lost(subject, name, detail) }
+    }
+
+    pub(super) fn with_points(self, points: Points) -> Self {
+        Self { points: Some(points), ..self }
+    }
+
+    /// The key in `name`.
+    pub fn node(&self) -> Option<NodeId> {
+        self.name.parse().ok()
+    }
+}
+
+/// The number of differences of one kind that were applied again, or of those that were not.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Finding {
     #[n(0)]
@@ -78,7 +155,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    pub(super) fn add(findings: &mut Vec<Self>, subject: Subject, is_applied: bool, name: String) {
+    fn add(findings: &mut Vec<Self>, Difference { subject, is_applied, name, .. }: Difference) {
         match findings.iter_mut().find(|it| (it.subject, it.is_applied) == (subject, is_applied)) {
             Some(finding) => {
                 finding.count = finding.count.saturating_add(1);
@@ -96,15 +173,37 @@ impl State {
         self.meta.restored.as_ref()?.report.as_ref()
     }
 
+    /// The report of the last restore, once an admin has confirmed it.
+    pub fn confirmed_restore(&self) -> Option<&RestoreReport> {
+        self.meta.restored.as_ref()?.confirmed.as_ref()
+    }
+
+    /// The whole list of the last restore. It stays until the next one.
+    pub fn restore_differences(&self) -> impl Iterator<Item = &Difference> {
+        let rows = self.attachments.values();
+        rows.flat_map(|row| if let Attachment::Differences(list) = &**row { list.as_slice() } else { &[] })
+    }
+
     pub(super) fn restore_report(&mut self) -> Option<&mut RestoreReport> {
         self.meta.restored.as_mut()?.report.as_mut()
     }
 
-    pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
-        let report = self.meta.restored.as_mut().and_then(|restored| restored.report.take());
-        if report.is_some() {
-            decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
+    /// Adds to the list of the restore. A command can call this once.
+    pub(super) fn report_differences(&mut self, differences: Vec<Difference>, fx: &mut Effects) {
+        if self.has_level(FeatureLevel::SEVEN) {
+            self.attach(Attachment::Differences(differences), fx);
+        } else if let Some(report) = self.restore_report() {
+            differences.into_iter().for_each(|difference| Finding::add(&mut report.findings, difference));
         }
-        Reply::Changed { count: u64::from(report.is_some()) }
+    }
+
+    pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
+        let keeps_report = self.has_level(FeatureLevel::SEVEN);
+        let Some(restored) = self.meta.restored.as_mut().filter(|restored| restored.report.is_some()) else {
+            return Reply::Changed { count: 0 };
+        };
+        restored.confirmed = restored.report.take().filter(|_| keeps_report);
+        decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
+        Reply::Changed { count: 1 }
     }
 }

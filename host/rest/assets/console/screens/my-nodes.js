@@ -75,7 +75,7 @@ function NodeTable({ earnings, states, onRemove }) {
     "Payout address": (row) =>
       state(row)
         ? state(row).payout_address
-          ? html`<span title=${state(row).payout_address}>set</span>`
+          ? html`<span title=${state(row).payout_address}>${state(row).payout_address_refused ? "not accepted" : "set"}</span>`
           : "none"
         : NONE,
     ...(onRemove && { List: remove }),

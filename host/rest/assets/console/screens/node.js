@@ -205,7 +205,9 @@ function Keys({ node }) {
     Owner: node.owner
       ? html`${code(node.owner)} <a class="nowrap" href="#/nodes?owner=${node.owner}">Nodes of this owner</a>`
       : "none: the node's own key claims its points",
-    "Payout address": code(node.payout_address) ?? "none",
+    "Payout address": node.payout_address_refused
+      ? html`${code(node.payout_address)} is not paid: it must be an Ethereum address`
+      : (code(node.payout_address) ?? "none"),
     "Next key": code(node.next_key),
     "Former keys": node.former_keys.length > 0 && node.former_keys.toReversed().map(former),
   };

@@ -11,9 +11,9 @@ use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRequest};
 use kernel::{Digest, FeatureLevel, Rejection, Reply};
 use rest::input::JsonBody;
-use rest::store_failed;
 
-use super::{bad_field, cut_off, last_paid, warnings};
+use super::preview::Draft;
+use super::{bad_field, cut_off, warnings};
 use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, unexpected_reply};
@@ -22,7 +22,8 @@ use crate::response::ChangeResponse;
 /// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
 ///
 /// A name is closed only once. Repeating the request, also with other terms or other capitals, moves nothing and
-/// returns the same payout with `repeated`. pingward sends no money.
+/// returns the same payout with `repeated`. If payouts need approvals, the close pays the rows of its request. pingward
+/// sends no money.
 #[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", request_body = ClosePayoutBody,
     responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
         (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
@@ -92,27 +93,27 @@ async fn preview(
     app.await_linearizable().await?;
     let (part, now_ms) = (Arc::clone(&app.part), app.part.group.now_ms());
     let answer = move || -> Result<_, Problem> {
-        // The rows and the digest must come from the same state. The rest is done without its lock.
-        let (plan, digest, search, mut warnings) = part.group.read(|state| -> Result<_, Rejection> {
+        // The rows and the digest must come from the same state.
+        let (plan, waits_in) = part.group.read(|state| -> Result<_, Rejection> {
             state.check_reason(&body.reason)?;
-            let plan = state.plan_payout(&request)?;
-            let (search, warnings) = match &plan {
-                PayoutPlan::Closed(_) => (None, Vec::new()),
+            let plan = match state.plan_payout(&request)? {
+                PayoutPlan::Closed(payout) => Err(payout),
                 PayoutPlan::New(payout, rows) => {
-                    (last_paid::Search::new(state, rows), warnings::about_terms(state, payout, now_ms))
+                    Ok((state.payout_digest(request.until.as_ref(), &rows), Draft::new(state, payout, rows, now_ms)))
                 }
             };
-            Ok((plan, state.payout_digest(request.until.as_ref()), search, warnings))
+            Ok((plan, state.requested_close(&request).map(|(open, ..)| open.number)))
         })?;
-        let (payout, rows) = match plan {
-            PayoutPlan::Closed(payout) => return Ok(closed(&payout, false)),
-            PayoutPlan::New(payout, rows) => (payout, rows),
+        let (digest, draft) = match plan {
+            Ok(plan) => plan,
+            Err(payout) => return Ok(closed(&payout, false)),
         };
-        let last_rows = search.map(|search| search.run(&part.store)).transpose().map_err(store_failed)?;
-        let changes = last_rows.map(|last_rows| part.group.read(|state| state.address_changes(&rows, &last_rows)));
-        warnings.extend(warnings::about_amounts(&payout, &rows, body.decimals.is_some()));
-        let preview = PayoutPreview::of(&payout, &rows, changes.unwrap_or_default(), digest, body.all_rows);
-        let preview = Some(PayoutPreview { later, warnings, ..preview });
+        let mut preview = draft.finish(&part.store, body.all_rows)?;
+        preview.warnings.extend(waits_in.map(warnings::about_request));
+        preview
+            .warnings
+            .extend((request.price.is_some() && body.decimals.is_none()).then(warnings::about_missing_decimals));
+        let preview = Some(PayoutPreview { later, preview_digest: digest.map(|digest| digest.to_string()), ..preview });
         Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
     };
     app.capacity.lists.run(app.capacity_timeout(), answer).await?

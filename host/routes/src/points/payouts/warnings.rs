@@ -5,14 +5,14 @@ use api::period::Period;
 use api::view::PayoutWarning;
 use kernel::base::format::pluralize;
 use kernel::members::Member;
-use kernel::points::amounts::{Basis, Sheet};
+use kernel::points::amounts::{Basis, Price, Sheet};
 use kernel::points::payout::{Payout, PayoutRow};
 use kernel::{FeatureLevel, State as Cluster};
 
 /// Warnings about a planned payout that need no rows.
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
-    if payout.paid.members == 0 {
+    if !payout.has_paid() {
         let text = "Nobody would be paid, and the name would still be used up. Owners set their addresses with \
                     `pingward owner payout-address`.";
         warnings.push(PayoutWarning::new(Code::Empty, text));
@@ -34,47 +34,58 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
                     preview, and the minimum applies per node. Check the rows before you send money.";
         warnings.push(PayoutWarning::new(Code::NoDigest, text));
     }
-    let waited = state.payouts.values().next_back().map_or(0, waiting_points);
-    let fate = match (waiting_points(payout), waited) {
-        _ if payout.price.as_ref().is_none_or(|price| price.basis != Basis::Budget) => None,
-        (0, 0) => None,
-        (0, points) => Some(format!("The last payout left {} waiting", pluralize(&points, "point", "points"))),
-        (points, _) => Some(format!("This payout leaves {} waiting", pluralize(&points, "point", "points"))),
-    };
-    if let Some(fate) = fate {
+    if payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget) && payout.waiting_points().0 > 0 {
         let text = format!(
-            "{fate}. Under a budget, points that wait do not keep the price of their period: they share a later \
-             budget. A rate pays equal points equally."
+            "This payout leaves {} waiting. Under a budget, points that wait do not keep the price of their period: they \
+             share a later budget. A rate pays equal points equally.",
+            pluralize(&payout.waiting_points(), "point", "points")
         );
         warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
     }
-    warnings.extend(state.payouts.values().next_back().and_then(|last| about_new_rate(last, payout)));
+    for (earlier, price, points) in state.repriced_by(payout) {
+        let text = format!(
+            "The payout {} had {}, and left {} waiting. Points that wait do not keep the price of their period, and this \
+             payout has {}.",
+            earlier.name,
+            describe_price(Some(price)),
+            pluralize(&points, "point", "points"),
+            describe_price(payout.price.as_ref()),
+        );
+        warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
+    }
+    let changed = payout.returned_share();
+    if changed.members > 0 {
+        let text = format!(
+            "Since the request, an address, a claim or an expulsion has changed {} with {}. Such a row is stored as \
+             returned, and its points wait for the next payout.",
+            pluralize(&changed.members, "row", "rows"),
+            pluralize(&changed.points, "point", "points"),
+        );
+        warnings.push(PayoutWarning::new(Code::ChangedRows, text));
+    }
     warnings
 }
 
-/// Warns if the points that `last` left waiting get another price. A budget has its own warning.
-fn about_new_rate(last: &Payout, payout: &Payout) -> Option<PayoutWarning> {
-    let (old, waited) = (last.price.as_ref()?, waiting_points(last));
-    let new = match &payout.price {
-        Some(new) if new.basis == Basis::Budget || (new.basis, &new.value) == (old.basis, &old.value) => return None,
-        Some(new) => format!("the rate {}", new.value),
+fn describe_price(price: Option<&Price>) -> String {
+    match price {
+        Some(Price { basis: Basis::Rate, value, .. }) => format!("the rate {value}"),
+        Some(Price { basis: Basis::Budget, value, .. }) => format!("the budget {value}"),
         None => "no price".into(),
-    };
-    let text = format!(
-        "The payout {} had the {} {}, and left {} waiting. Points that wait do not keep the price of their period, and \
-         this payout has {new}.",
-        last.name,
-        if old.basis == Basis::Rate { "rate" } else { "budget" },
-        old.value,
-        pluralize(&waited, "point", "points"),
-    );
-    (waited > 0).then(|| PayoutWarning::new(Code::PriceNotKept, text))
+    }
 }
 
-/// The points of a payout's period that it does not pay.
-fn waiting_points(payout: &Payout) -> i64 {
-    let shares = [payout.without_address, payout.below_minimum, payout.expelled, payout.returned_share()];
-    shares.iter().map(|share| share.points.0).fold(0, i64::saturating_add)
+pub fn about_request(number: u64) -> PayoutWarning {
+    let text = format!(
+        "These are the rows of request {number}, which the approvers sign. Points and addresses that came later wait for \
+         the next payout."
+    );
+    PayoutWarning::new(Code::Requested, text)
+}
+
+pub fn about_missing_decimals() -> PayoutWarning {
+    let text = "No decimals are given, so each amount is rounded down to a whole token. Give the decimals of the currency, \
+                such as 2 for euros or 18 for ether.";
+    PayoutWarning::new(Code::NoDecimals, text)
 }
 
 /// The runs of letters and of digits in a name, without capitals and leading zeros.
@@ -97,17 +108,12 @@ fn past_month(name: &str, now_ms: u64) -> Option<String> {
 }
 
 /// Warnings about the rounding of a planned payout.
-pub fn about_amounts(payout: &Payout, rows: &[PayoutRow], has_decimals: bool) -> Vec<PayoutWarning> {
+pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
     let Some(price) = &payout.price else { return warnings };
-    if !has_decimals {
-        let text = "No decimals are given, so each amount is rounded down to a whole token. Give the decimals of the \
-                    currency, such as 2 for euros or 18 for ether.";
-        warnings.push(PayoutWarning::new(Code::NoDecimals, text));
-    }
     let mut sheet = Sheet::new(price.decimals);
     // The plan has checked that the amounts fit.
-    if sheet.add(rows, Some(price), |_| false).is_ok() {
+    if sheet.add(rows, Some(price), |position| payout.is_returned(position)).is_ok() {
         let count = sheet.lines.values().filter(|line| line.last.amount == 0).count();
         if count > 0 {
             let addresses = pluralize(&count, "address", "addresses");

@@ -15,8 +15,8 @@ use kernel::points::amounts::MAX_DECIMALS;
 use serde_json::Value;
 
 use super::{
-    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, terms_pairs,
-    warnings_text,
+    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, rows_text,
+    terms_pairs, warnings_text,
 };
 
 /// How often a command that asks nobody starts again because its preview is outdated.
@@ -25,8 +25,8 @@ const ALL_ROWS: &str = "; --all-rows shows them";
 
 /// Move earned points into a payout, and store its rows and price permanently
 ///
-/// Each node with a payout address gets a row. The command shows a preview first, and closes nothing if an address or a
-/// compensation changes before you answer. You can safely repeat the command: a name is closed only once.
+/// Each node with a payout address gets a row. The command shows a preview first, and closes nothing if a row changes
+/// before you answer. You can safely repeat the command: a name is closed only once.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("price").args(["rate", "budget"]), after_help = "Examples:
   pingward payout close 2027-01 --until 2027-01 --rate 0.002 --decimals 2
@@ -126,7 +126,7 @@ impl Close {
     }
 }
 
-fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
+pub fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     let mut columns = Columns::new(&["payout", "nodes", "points"]);
     let below_minimum = format!("not paid: less than {}", pluralize(&preview.minimum, "point", "points"));
     columns.row(["to be paid".into(), field(&preview.paid.members), field(&preview.paid.points)]);
@@ -143,11 +143,19 @@ fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     let parts = [
         first_rows_text(&preview.largest_rows, preview.paid.members, limit, ALL_ROWS),
         changes_text(preview, limit),
+        waiting_text(&preview.waiting_rows, limit),
         columns.text(""),
         known_pairs(terms_pairs(&preview.terms).into_iter().chain([("amount", preview.amount.clone())])),
     ];
     let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
     format!("{}{}", parts.join("\n"), warnings_text(&preview.warnings))
+}
+
+fn waiting_text(rows: &[PayoutRowView], limit: usize) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("not paid, because they have changed since the request\n{}", rows_text(rows.iter().take(limit)))
 }
 
 /// The rows whose address is not that of their node's last payment. Pairs, unlike a table, never cut an address.
@@ -186,7 +194,11 @@ fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
         ]
         .concat()
     } else {
-        sentence(&format!("closed the payout {name}: {paid}"), 0)
+        let MembersAndPoints { members, points } = payout.returned;
+        let paid = points_to_nodes(payout.points - points, payout.rows - members);
+        let waiting =
+            format!("; {} changed since the request, and not paid", pluralize(&members, "row was", "rows were"));
+        sentence(&format!("closed the payout {name}: {paid}{}", if members > 0 { &waiting } else { "" }), 0)
     };
     result + &sentence(&format!("next: pingward payout export {name}"), 0)
 }

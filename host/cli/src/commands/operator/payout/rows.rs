@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use api::view::{PayoutRowView, PayoutRows, PayoutView, Payouts};
+use api::view::{PayoutPreview, PayoutRowView, PayoutRows, PayoutView, Payouts};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{PayoutRow, rows_digest};
-use kernel::{NodeId, Points};
+use kernel::{Digest, NodeId, Points};
 
 use super::ROUTE;
 
@@ -62,20 +62,29 @@ pub async fn earlier(api: &ApiClient, last: &PayoutView) -> Result<Vec<PayoutVie
 
 fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Rows> {
     let returned: BTreeSet<usize> = rows.iter().enumerate().filter(|(_, row)| row.returned).map(|(at, _)| at).collect();
-    let convert = |row: PayoutRowView| {
-        Some(PayoutRow {
-            points_before: None,
-            node: NodeId::parse(&row.node).ok()?,
-            name: row.name.unwrap_or_default(),
-            owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,
-            address: PayoutAddress::parse(&row.address).ok()?,
-            points: (row.points > 0).then_some(Points(row.points))?,
-        })
-    };
-    let rows = rows.into_iter().map(convert).collect::<Option<Vec<_>>>()?;
+    let rows = rows.into_iter().map(stored_row).collect::<Option<Vec<_>>>()?;
     let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
     let is_whole = rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points);
     (is_whole && returned.len() as u64 == payout.returned.members).then_some(Rows { all: rows, returned })
+}
+
+/// The digest of all rows in a preview; `None` if one is invalid.
+pub fn preview_digest(preview: &PayoutPreview) -> Option<Digest> {
+    let rows = preview.largest_rows.iter().chain(&preview.waiting_rows).cloned();
+    let mut rows = rows.map(stored_row).collect::<Option<Vec<_>>>()?;
+    rows.sort_by_key(|row| row.node);
+    Some(rows_digest(&rows))
+}
+
+fn stored_row(row: PayoutRowView) -> Option<PayoutRow> {
+    Some(PayoutRow {
+        points_before: None,
+        node: NodeId::parse(&row.node).ok()?,
+        name: row.name.unwrap_or_default(),
+        owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,
+        address: PayoutAddress::parse(&row.address).ok()?,
+        points: (row.points > 0).then_some(Points(row.points))?,
+    })
 }
 
 #[cfg(test)]

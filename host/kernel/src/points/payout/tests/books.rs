@@ -101,8 +101,7 @@ fn a_cut_off_pays_at_most_its_limits_and_the_balances() {
 #[test]
 fn a_close_is_refused_if_more_than_rounds_happened_since_its_preview() {
     let mut world = network(9, &[("A", "a"), ("B", ""), ("C", "c")]);
-    let preview =
-        |world: &World| PayoutRequest { digest: world.state.payout_digest(None), ..PayoutRequest::new("may", 0) };
+    let preview = |world: &World| previewed(&world.state, PayoutRequest::new("may", 0));
     let changes: [fn(&mut World); 6] = [
         |world| drop(give_address(world, "A", "thief")),
         |world| drop(give_address(world, "B", "b")),
@@ -127,16 +126,31 @@ fn a_close_is_refused_if_more_than_rounds_happened_since_its_preview() {
 }
 
 #[test]
+fn with_a_cut_off_a_close_is_refused_only_if_its_rows_differ_from_the_preview() {
+    let mut world = network(9, &[("A", "a"), ("B", "b")]);
+    world.raise_level(FeatureLevel::NEWEST);
+    compensate(&mut world, "A", 100);
+    let limits = world.state.members.values().map(|member| (member.profile.number, member.hot.earned));
+    let until = Some(CutOff::new(world.now_ms, 0, limits));
+    let request = previewed(&world.state, PayoutRequest { until, ..PayoutRequest::new("may", 50) });
+    compensate(&mut world, "B", 100);
+    assert_eq!(paid(&close_with(&mut world.clone(), request.clone()).1), [("a", 120)]);
+    leave(&mut world, "B");
+    rounds(&mut world, 1);
+    assert_eq!(refusal(&mut world, request), PayoutError::Changed, "a member that left is paid below the minimum");
+}
+
+#[test]
 fn a_preview_marks_new_and_changed_addresses() {
     let mut world = network(9, &[("A", "a"), ("B", "b"), ("C", "")]);
     let (_, last) = close(&mut world, "march");
     give_address(&mut world, "B", "other").unwrap();
     give_address(&mut world, "C", "c").unwrap();
     rounds(&mut world, 1);
-    let (_, rows) = close(&mut world, "april");
+    let Ok(PayoutPlan::New(_, rows)) = world.state.plan_payout(&PayoutRequest::new("april", 0)) else { panic!() };
     let changes = [(1, Some(last[1].address.clone())), (2, None)];
     let changes = changes.map(|(position, before)| AddressChange { position, before });
-    assert_eq!(world.state.address_changes(&rows, &last), changes);
+    assert_eq!(world.address_changes(&rows), changes);
 }
 
 #[test]

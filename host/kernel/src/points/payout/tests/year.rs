@@ -1,48 +1,27 @@
-//! A seeded year of a network. The test keeps its own books, which know nothing about balances, and compares every payout and
-//! every day with them. `PINGWARD_SEED` chooses another year.
+//! A seeded year of a network. The test keeps its own books, which know nothing about balances. It compares every payout and
+//! every day with them, and also what people are [`told`]. `PINGWARD_SEED` chooses another year.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, RETIREMENT_TYPE};
 use crate::base::random::Random;
 use crate::members::admission::Terms;
 use crate::points::amounts::Sheet;
+use crate::supers::restore::report::Subject;
 use crate::{Compensation, Join, RowWrite, testing};
 
+mod account;
+mod told;
+
+use account::{Account, Lot, Payment};
+
 const HOUR_MS: u64 = 3_600_000;
+const MONTH_MS: u64 = 30 * 24 * HOUR_MS;
 /// Fewer than the longest interval gives, to save time.
 const ROUNDS_DAY: u64 = 6;
-/// 1.25 cents a point, so that amounts must be rounded.
-const RATE: &str = "0.0125";
-
-/// A node, through all its keys, owners and removals. Keys are numbers for [`id`].
-#[derive(Clone, Default)]
-struct Account {
-    key: u8,
-    owner: Option<u8>,
-    address: Option<String>,
-    is_expelled: bool,
-    /// The time and the points of each reward and compensation.
-    income: Vec<(u64, i64)>,
-    claimed: i64,
-    paid: i64,
-}
-
-impl Account {
-    fn node(&self) -> NodeId {
-        id(self.key)
-    }
-
-    fn income_before(&self, until_ms: u64) -> i64 {
-        self.income.iter().filter(|(ms, _)| *ms < until_ms).map(|(_, points)| points).sum()
-    }
-
-    /// The points from before a time that are neither claimed nor paid.
-    fn due(&self, until_ms: u64) -> i64 {
-        (self.income_before(until_ms) - self.claimed - self.paid).max(0)
-    }
-}
+/// A rate, its decimals, and the same rate in millionths. The first two need rounding.
+const PRICES: [(&str, u8, u128); 3] = [("0.0125", 2, 12_500), ("0.3", 0, 300_000), ("0.0125", 6, 12_500)];
 
 struct Year {
     world: World,
@@ -52,6 +31,13 @@ struct Year {
     holders: BTreeMap<NodeId, usize>,
     last_key: u8,
     cases: BTreeSet<&'static str>,
+    start_ms: u64,
+    /// The end of the last payout's period.
+    closed_ms: u64,
+    /// The time of the last restore. The books do not know when older points were earned.
+    restored_ms: u64,
+    /// The price of each payout, by name.
+    prices: BTreeMap<String, (&'static str, u8, u128)>,
 }
 
 impl Year {
@@ -60,9 +46,21 @@ impl Year {
         let mut world = World::create(settings, &["flat:13"]);
         world.checks_proofs = true;
         world.raise_level(FeatureLevel::NEWEST);
-        let (accounts, holders, cases) = Default::default();
-        let mut year = Self { world, random: Random::new(seed), accounts, holders, last_key: 0, cases };
-        year.close("start", 0, year.world.now_ms);
+        let (accounts, holders, cases, prices) = Default::default();
+        let (random, start_ms) = (Random::new(seed), world.now_ms);
+        let mut year = Self {
+            world,
+            random,
+            accounts,
+            holders,
+            last_key: 0,
+            cases,
+            start_ms,
+            closed_ms: 0,
+            restored_ms: 0,
+            prices,
+        };
+        year.close(0, start_ms);
         year
     }
 
@@ -83,7 +81,7 @@ impl Year {
             if let RowWrite::Round(record) = write {
                 for (number, points) in record.members.iter().zip(&record.points) {
                     let at = self.holders[&self.world.state.numbers[number]];
-                    self.accounts[at].income.push((self.world.now_ms, *points));
+                    self.accounts[at].earn(self.world.now_ms, *points);
                 }
             }
         }
@@ -146,12 +144,12 @@ impl Year {
             13..21 => ("address", self.set_address(at)),
             21..23 => ("ban", self.operate(Operation::Ban { node, rounds: 50 })),
             23..25 => {
-                let owner = self.new_key();
+                let (owner, is_sale) = (self.new_key(), self.accounts[at].owner.is_some());
                 let is_set = self.request(at, OWNER_TYPE, Some(owner), &format!(r#","owner":"{}""#, id(owner)));
                 if is_set {
                     (self.accounts[at].owner, self.accounts[at].address) = (Some(owner), None);
                 }
-                ("new owner", is_set)
+                (if is_sale { "sale" } else { "first owner" }, is_set)
             }
             25..28 => {
                 let key = self.new_key();
@@ -166,13 +164,18 @@ impl Year {
             28..30 => {
                 let is_claimed =
                     self.accounts[at].due(u64::MAX) >= 50 && self.request(at, CLAIM_TYPE, None, r#","amount":50"#);
-                self.accounts[at].claimed += if is_claimed { 50 } else { 0 };
+                if is_claimed {
+                    self.accounts[at].claimed += 50;
+                    self.accounts[at].take_oldest(50);
+                }
                 ("claim", is_claimed)
             }
             30 => {
                 let line = Compensation { node, points: Points(77), round: RoundId(0), reason: String::new() };
                 let is_paid = self.operate(Operation::Compensate(vec![line]));
-                self.accounts[at].income.extend(is_paid.then_some((now_ms, 77)));
+                if is_paid {
+                    self.accounts[at].earn(now_ms, 77);
+                }
                 ("compensation", is_paid)
             }
             31 => {
@@ -187,33 +190,40 @@ impl Year {
         self.cases.extend(happened.then_some(case));
     }
 
-    /// The last transfer for an account has failed.
+    /// One of the last two transfers for an account has failed. Sometimes the operator repays it at once.
     fn return_transfer(&mut self, at: usize) -> bool {
-        let mut all = self.world.stored_rows.payout_rows.iter().rev();
-        let last =
-            all.find_map(|(number, rows)| Some((number, rows, rows.iter().find(|row| self.holders[&row.node] == at)?)));
-        let Some((number, rows, failed)) = last else { return false };
+        let all = self.world.stored_rows.payout_rows.iter().rev();
+        let mut own = all
+            .filter_map(|(number, rows)| Some((number, rows, rows.iter().find(|row| self.holders[&row.node] == at)?)));
+        let Some((number, rows, failed)) = own.nth(self.random.index(2)) else { return false };
         let payout = self.world.state.payouts[number].clone();
         let rows: Vec<_> =
             (0_u32..).zip(rows.iter().cloned()).filter(|(_, row)| row.address == failed.address).collect();
         for (_, row) in rows.iter().filter(|(position, _)| !payout.is_returned(*position as usize)) {
             let account = &mut self.accounts[self.holders[&row.node]];
-            account.paid -= row.points.0;
+            account.take_back(&payout.name, self.prices[&payout.name].0);
             self.cases
                 .extend((!self.world.state.members.contains_key(&account.node())).then_some("return after a removal"));
         }
-        return_rows(&mut self.world, &payout.name, rows).unwrap()
+        let is_returned = return_rows(&mut self.world, &payout.name, rows).unwrap();
+        if is_returned && self.random.index(2) == 0 {
+            self.close(0, self.closed_ms);
+            self.cases.insert("repayment");
+        }
+        is_returned
     }
 
     /// Closes a period, and checks that the payout pays or shows every point from before its end.
-    fn close(&mut self, name: &str, minimum: i64, until_ms: u64) {
+    fn close(&mut self, minimum: i64, until_ms: u64) {
+        let (name, price) = (format!("payout-{:03}", self.prices.len()), PRICES[self.random.index(PRICES.len())]);
+        // Raising the level to 0 only advances the cluster's time, which the preview needs.
+        self.world.apply(testing::raise_level(FeatureLevel(0), self.world.now_ms)).reply.unwrap();
         let state = &self.world.state;
         let limits = state.members.iter().map(|(node, member)| {
-            let later = self.accounts[self.holders[node]].income.iter().filter(|(ms, _)| *ms >= until_ms);
-            (member.profile.number, member.hot.earned.minus(Points(later.map(|(_, points)| points).sum())))
+            let later = self.accounts[self.holders[node]].income_since(until_ms);
+            (member.profile.number, member.hot.earned.minus(Points(later)))
         });
         let until = Some(CutOff::new(until_ms, state.payouts.len() as u32, limits));
-        let digest = state.payout_digest(until.as_ref());
 
         let mut by_address: BTreeMap<&str, Vec<(NodeId, i64)>> = BTreeMap::new();
         for account in self.accounts.iter().filter(|account| !account.is_expelled && account.due(until_ms) > 0) {
@@ -230,9 +240,18 @@ impl Year {
         });
         let due: i64 = self.accounts.iter().map(|account| account.due(until_ms)).sum();
 
-        let request = PayoutRequest { name: name.into(), minimum: minimum as u64, price: rate(RATE), until, digest };
+        let terms = PayoutRequest {
+            price: Price::new(Basis::Rate, price.0, Decimals::new(price.1)).ok(),
+            until,
+            ..PayoutRequest::new(&name, minimum as u64)
+        };
+        let Ok(PayoutPlan::New(planned, planned_rows)) = state.plan_payout(&terms) else { panic!("no plan") };
+        let (has_warned, request) = (state.repriced_by(&planned).next().is_some(), previewed(state, terms));
+        let by_address: BTreeMap<String, _> = by_address.into_iter().map(|(key, nodes)| (key.into(), nodes)).collect();
+        self.check_marked_addresses(&planned_rows);
         let (payout, rows) = close_with(&mut self.world, request);
-        let expected = by_address.iter().flat_map(|(address, nodes)| nodes.iter().map(move |row| (*row, *address)));
+        let expected =
+            by_address.iter().flat_map(|(address, nodes)| nodes.iter().map(move |row| (*row, address.as_str())));
         let found = rows.iter().map(|row| ((row.node, row.points.0), row.address.as_str()));
         assert_eq!(found.collect::<BTreeSet<_>>(), expected.collect::<BTreeSet<_>>(), "{name}");
         let shares = [payout.paid, payout.without_address, payout.below_minimum, payout.expelled];
@@ -241,31 +260,50 @@ impl Year {
             self.cases.extend((share.members > 0).then_some(case));
         }
         for row in rows {
-            self.accounts[self.holders[&row.node]].paid += row.points.0;
+            let at = self.holders[&row.node];
+            let lots = self.accounts[at].take_oldest(row.points.0);
+            self.check_rate_warning(&lots, price.0, has_warned);
+            let payment = Payment { lots, address: row.address.as_str().into(), is_returned: false };
+            self.accounts[at].payments.insert(name.clone(), payment);
         }
+        let waiting = self.accounts.iter_mut().flat_map(|account| &mut account.unpaid);
+        waiting.filter(|lot| lot.time_ms < until_ms).for_each(|lot| lot.rate = Some(price.0));
+        self.prices.insert(name, price);
+        self.closed_ms = until_ms;
+        self.check_earnings();
     }
 
-    /// Restores a backup, with the files of the supers. Claims and admissions since then are lost, and so is income, except
-    /// the part that payouts have paid.
-    fn restore(&mut self, (backup, before): (World, Vec<Account>)) {
+    /// Restores a backup, with the files of the supers. The admin then makes up for the listed losses, and so the books stay
+    /// as they are. Only the dates of the points are lost.
+    fn restore(&mut self, backup: World) {
         let (later, genesis) = (core::mem::replace(&mut self.world, backup), self.new_key());
-        self.cases
-            .extend((later.state.payouts.len() > self.world.state.payouts.len()).then_some("paid after a backup"));
+        let (backup, was) = (&self.world.state, &later.state);
+        self.cases.extend((was.payouts.len() > backup.payouts.len()).then_some("paid after a backup"));
+        let is_other_branch =
+            backup.meta.cluster != was.meta.cluster && !was.ancestors().contains(&backup.meta.cluster.genesis);
+        self.cases.extend(is_other_branch.then_some("backup of another branch"));
         self.world.restore_backup(genesis, Some(&later));
         self.world.term.0 += 1;
         self.world.apply(testing::start_term(self.world.term.0, node("new"), later.now_ms)).reply.unwrap();
-        assert!(self.operate(Operation::ConfirmRestore));
+        let admissions = self.world.state.restore_differences().filter(|it| it.subject == Subject::Admissions);
+        for node in admissions.filter_map(|it| it.node()).collect::<Vec<_>>() {
+            assert!(self.operate(Operation::Admit { node, terms: Terms::default() }));
+        }
         for at in 0..self.accounts.len() {
-            let (account, before) = (&mut self.accounts[at], before.get(at).cloned().unwrap_or_default());
-            let earned = self.world.state.members.get(&account.node()).map_or(0, |member| member.hot.earned.0);
-            let issued_again = earned + account.paid + before.claimed - before.income_before(u64::MAX);
-            let lost = account.income_before(u64::MAX) - before.income_before(u64::MAX);
-            assert!((0..=lost).contains(&issued_again), "{issued_again} of {lost} points were issued again");
-            account.is_expelled |= before.is_expelled && before.key == account.key;
-            (account.income, account.claimed) = (before.income, before.claimed);
-            account.income.push((later.now_ms, issued_again));
+            let node = self.accounts[at].node();
+            if let points @ 1.. = self.listed_as_lost(node) {
+                let line = Compensation { node, points: Points(points), round: RoundId(0), reason: String::new() };
+                assert!(self.operate(Operation::Compensate(vec![line])));
+                self.cases.insert("lost points");
+            }
+            let account = &mut self.accounts[at];
+            let points = account.due(u64::MAX);
+            (account.income, account.unpaid) = (Vec::new(), vec![Lot { time_ms: 0, points, rate: None }]);
+            account.payments.values_mut().flat_map(|payment| &mut payment.lots).for_each(|lot| lot.time_ms = 0);
             self.join(at);
         }
+        assert!(self.operate(Operation::ConfirmRestore));
+        self.restored_ms = later.now_ms;
     }
 
     /// Every point is with its member, paid, or in a wallet because its owner claimed it.
@@ -276,49 +314,51 @@ impl Year {
             assert_eq!(earned, account.due(u64::MAX), "key {} after round {}", account.key, state.meta.settled);
         }
         let sum = |part: fn(&Account) -> i64| self.accounts.iter().map(part).sum::<i64>();
-        assert_eq!(state.paid_points().0, sum(|account| account.paid));
+        assert_eq!(state.paid_points().0, sum(Account::paid));
         assert_eq!(state.wallets.values().map(|wallet| wallet.balance.0).sum::<i64>(), sum(|account| account.claimed));
     }
 
-    /// Every account has got the rate for all its unclaimed income, to within a cent a row, and the transfers agree.
+    /// Every account has got the rate of each payout, to within one unit of its currency, and a cumulative export agrees.
     fn check_money(&self) {
-        let (mut sheet, mut money) = (Sheet::new(Decimals::new(2)), vec![(0_u128, 0_u128); self.accounts.len()]);
+        let (mut sheet, mut total) = (Sheet::new(Decimals::new(6)), 0);
         for payout in self.world.state.payouts.values() {
-            let rows = &self.world.stored_rows.payout_rows[&payout.number];
+            let (rows, (_, decimals, rate)) =
+                (&self.world.stored_rows.payout_rows[&payout.number], self.prices[&payout.name]);
+            let unit = 10_u128.pow(6 - u32::from(decimals));
             sheet.add(rows, payout.price.as_ref(), |position| payout.is_returned(position)).unwrap();
             for (_, row) in rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position)) {
-                let (cents, rows) = &mut money[self.holders[&row.node]];
-                (*cents, *rows) = (*cents + payout.amount_of(row).unwrap(), *rows + 1);
+                let points = account::sum(&self.accounts[self.holders[&row.node]].payments[&payout.name].lots);
+                let millionths = payout.amount_of(row).unwrap() * unit;
+                assert!(millionths.abs_diff(rate * points as u128) < unit, "{millionths} for {points} points");
+                total += millionths;
             }
         }
-        assert_eq!(sheet.cumulative.amount, money.iter().map(|(cents, _)| cents).sum::<u128>());
-        for (account, (cents, rows)) in self.accounts.iter().zip(money) {
-            let points = account.income_before(u64::MAX) - account.claimed;
-            assert!((4 * cents).abs_diff(5 * points as u128) <= 3 * rows, "{cents} cents for {points} points");
-        }
+        assert_eq!(sheet.cumulative.amount, total);
     }
 
     fn run(&mut self) {
-        let start_ms = self.world.now_ms;
         (0..5).for_each(|_| self.add_account());
-        let (mut months, mut backup) = (0, None);
+        let (mut months, mut backups) = (0, Vec::new());
         for day in 1..=365 {
             (0..ROUNDS_DAY).for_each(|_| self.settle());
             self.act();
             if day % 60 == 0 {
                 self.add_account();
             }
-            if day % 90 == 55 {
-                backup = Some((self.world.clone(), self.accounts.clone()));
+            if day % 30 == 15 {
+                backups.push(self.world.clone());
             }
-            if let Some(backup) = backup.take_if(|_| day % 90 == 0) {
+            // Any backup, and sometimes another one right after it.
+            for _ in 0..if day % 70 == 0 { 1 + self.random.index(2) } else { 0 } {
+                let backup = backups[self.random.index(backups.len())].clone();
                 self.restore(backup);
+                self.settle();
             }
             // A month is closed about ten days late, and sometimes after the next one has ended.
             if day >= 30 * (months + 1) && self.random.index(10) == 0 {
                 months += 1;
                 let minimum = [0, 3_000][self.random.index(2)];
-                self.close(&format!("month-{months}"), minimum, start_ms + months * 30 * 24 * HOUR_MS);
+                self.close(minimum, self.start_ms + months * MONTH_MS);
             }
             self.check_balances();
         }
@@ -327,7 +367,7 @@ impl Year {
             self.set_address(at);
         }
         self.world.now_ms += 1;
-        self.close("rest", 0, self.world.now_ms);
+        self.close(0, self.world.now_ms);
         assert!(self.world.state.members.values().all(|member| member.hot.earned == Points::ZERO));
         self.check_balances();
         self.check_money();
@@ -335,9 +375,9 @@ impl Year {
 }
 
 #[test]
-fn in_a_year_every_point_is_paid_once_at_one_rate_or_claimed() {
+fn in_a_year_every_point_is_paid_once_or_claimed_and_people_are_told_the_truth() {
     let seed = std::env::var("PINGWARD_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut year = Year::new(seed);
     year.run();
-    assert_eq!(year.cases.len(), 19, "some cases did not occur: {:?}", year.cases);
+    assert_eq!(year.cases.len(), 26, "some cases did not occur: {:?}", year.cases);
 }

@@ -1,32 +1,36 @@
 use super::*;
-use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE};
+use crate::base::envelope::{
+    CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE,
+};
 use crate::base::limits::STORED_QUEUES;
-use crate::members::admission::AdmissionError;
+use crate::members::admission::{AdmissionError, Terms};
 use crate::members::owner::key::KeyError;
+use crate::operator::names::OperatorRole;
 use crate::points::payout::PayoutError;
 use crate::points::payout::tests::{close, with_address};
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::tests::id;
-use crate::{Command, FeatureLevel, Genesis, Restore, StartTerm, Super, Term};
+use crate::{Command, Digest, Genesis, Operation, Restore, Standing, StartTerm, Super, Term};
 
 const OWNER: u8 = 50;
 
 impl World {
     /// Restores this world as a backup, and applies the decisions of `later` again.
     pub(crate) fn restore_backup(&mut self, genesis: u8, later: Option<&Self>) {
-        let steps = later.map(|later| {
+        if let Some(later) = later {
             assert!(later.state.continues(&self.state));
             self.now_ms = later.now_ms;
-            let rows_of = |payout: &Payout| Ok::<_, ()>(later.stored_rows.payout_rows[&payout.number].to_vec());
-            self.state.plan_recovery(&later.state, rows_of).unwrap()
-        });
+        }
         let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
         let (genesis, now_ms) = (Genesis([genesis; 16]), self.now_ms);
         self.apply(Command::Restore(Box::new(Restore { genesis, founder, now_ms, level: FeatureLevel::NEWEST })))
             .reply
             .unwrap();
-        for operation in steps.unwrap_or_default() {
-            self.recover(operation).unwrap();
+        if let Some(later) = later {
+            let rows_of = |payout: &Payout| Ok(later.stored_rows.payout_rows[&payout.number].to_vec());
+            let mut state = self.state.clone();
+            let apply = |state: &mut State, operation| self.recover(operation).map(|_| state.clone_from(&self.state));
+            state.recover_from(&later.state, rows_of, apply).unwrap();
         }
         self.check_consistency();
     }
@@ -44,9 +48,14 @@ impl World {
         (0..rounds).for_each(|_| drop(self.settle(&SimulatedRound::default())));
     }
 
+    /// The number of differences by subject. The lost super of the earlier incarnation is left out.
     fn findings(&self, is_applied: bool) -> Vec<(Subject, u32)> {
-        let findings = self.state.unconfirmed_restore().unwrap().findings.iter();
-        findings.filter(|it| it.is_applied == is_applied).map(|it| (it.subject, it.count)).collect()
+        let mut counts = BTreeMap::new();
+        for difference in self.state.restore_differences().filter(|it| it.is_applied == is_applied) {
+            *counts.entry(difference.subject).or_default() += 1;
+        }
+        counts.remove(&Subject::Supers);
+        counts.into_iter().collect()
     }
 }
 
@@ -100,9 +109,82 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     assert_eq!((member.owner_key(), member.payout_address().unwrap().as_str()), (Some(id(OWNER)), "bank 2"));
     assert_eq!((member.hot.earned, member.paid_out()), (Points(0), later.state.members[&id(5)].paid_out()));
     assert_eq!((rows.len(), state.paid_points()), (2, march.paid.points));
-    assert_eq!(state.former_member(&id(3)).unwrap().payout_address.as_ref().unwrap().as_str(), "bank 3");
-    assert_eq!(world.findings(false), [(Subject::Joins, 1), (Subject::Settings, 1)]);
+    let joined_later = &state.members[&id(3)];
+    assert_eq!(joined_later.payout_address().unwrap().as_str(), "bank 3");
+    assert_eq!(joined_later.paid_out(), later.state.members[&id(3)].paid_out());
+    assert_eq!(world.findings(false), [(Subject::Points, 3), (Subject::Settings, 1)]);
     assert_eq!(close(&mut world, "march").1, rows);
+}
+
+#[test]
+fn decisions_about_members_are_applied_again_or_listed() {
+    let mut world = World::with_keys(&[1, 2, 3]);
+    world.operate("by mistake", Operation::Ban { node: id(3), rounds: 500 }).reply.unwrap();
+    let mut later = world.clone();
+    later.join_key(4).unwrap();
+    let endpoint = Endpoint::parse("mirror.example.org:80/debian", "").ok();
+    let operator = Digest::of(b"token");
+    for operation in [
+        Operation::SetClass { node: id(4), class: 7 },
+        Operation::ApproveEndpoint { node: id(1), endpoint: endpoint.clone() },
+        Operation::Ban { node: id(2), rounds: 50 },
+        Operation::LiftNodes(vec![id(3)]),
+        Operation::Admit { node: id(9), terms: Terms::default() },
+        Operation::AddOperator {
+            name: "on-call".into(),
+            role: OperatorRole::Operator,
+            digest: operator,
+            valid_ms: None,
+        },
+    ] {
+        later.operate("decided", operation).reply.unwrap();
+    }
+    later.sign_for(MAINTENANCE_TYPE, &[1], 1, 1, r#""duration_ms":3600000"#);
+    later.sign_for(OBJECTION_TYPE, &[2], 2, 1, r#""reason":"it was up""#);
+    later.settle_rounds(10);
+
+    world.restore_backup(9, Some(&later));
+    let [first, second, third, fourth] = [1, 2, 3, 4].map(|key| &world.state.members[&id(key)]);
+    assert_eq!(first.windows(), later.state.members[&id(1)].windows());
+    assert_eq!((first.profile.approved_endpoint(), fourth.profile.class), (endpoint.as_ref(), 7));
+    assert_eq!(second.ban(world.state.meta.settled).map(|ban| ban.until), Some(world.state.meta.settled.plus(40)));
+    assert_eq!((second.profile.reason.as_str(), third.hot.standing), ("decided", Standing::Good));
+    let applied = [(Subject::Joins, 1), (Subject::Maintenance, 1), (Subject::Endpoints, 1), (Subject::Classes, 1)];
+    assert_eq!(world.findings(true), [&applied[..], &[(Subject::Bans, 2)]].concat());
+    let lost = [(Subject::Admissions, 1), (Subject::Objections, 1), (Subject::Operators, 1)];
+    assert!(world.findings(false).ends_with(&lost), "{:?}", world.findings(false));
+}
+
+#[test]
+fn the_list_is_whole_stays_after_the_confirmation_and_survives_a_second_attempt() {
+    let keys: Vec<u8> = (1..=8).collect();
+    let backup = World::with_keys(&keys);
+    let (mut first, mut second, mut later) = (backup.clone(), backup.clone(), backup);
+    later.settle_rounds(3);
+    let lost_points = |world: &World| {
+        let lines = world.state.restore_differences().filter(|it| it.subject == Subject::Points);
+        lines.map(|it| (it.node().unwrap(), it.points.unwrap().0)).collect::<BTreeMap<_, _>>()
+    };
+    first.restore_backup(9, Some(&later));
+    assert_eq!(lost_points(&first), keys.iter().map(|key| (id(*key), 30)).collect());
+    second.restore_backup(10, Some(&first));
+    second.operate("", Operation::ConfirmRestore).reply.unwrap();
+    assert_eq!(lost_points(&second), lost_points(&first));
+    assert!(second.state.confirmed_restore().is_some() && second.state.unconfirmed_restore().is_none());
+}
+
+#[test]
+fn a_buyer_does_not_get_the_points_that_the_seller_has_claimed() {
+    let mut world = World::with_keys(&[1]);
+    world.sign_for(OWNER_TYPE, &[1, OWNER], 1, 1, &format!(r#""owner":"{}""#, id(OWNER)));
+    let mut later = world.clone();
+    later.settle_rounds(1);
+    later.sign_for(CLAIM_TYPE, &[OWNER], 1, 1, r#""amount":30"#);
+    later.sign_for(OWNER_TYPE, &[OWNER, 51], 1, 2, &format!(r#""owner":"{}""#, id(51)));
+    world.restore_backup(9, Some(&later));
+    let member = &world.state.members[&id(1)];
+    assert_eq!((member.owner_key(), member.hot.earned, member.claimed()), (Some(id(51)), Points(0), Points(30)));
+    assert_eq!(world.state.wallet_balance(&id(OWNER)), Points(30));
 }
 
 #[test]
@@ -143,7 +225,7 @@ fn a_payout_whose_name_is_taken_is_reported() {
     later.operate("", Operation::ReturnPayout { name: "march".into(), rows }).reply.unwrap();
     assert!(!world.state.continues(&later.state));
     world.restore_backup(9, Some(&later));
-    assert_eq!(world.findings(false), [(Subject::Payouts, 1), (Subject::Returns, 1)]);
+    assert_eq!(world.findings(false), [(Subject::Payouts, 2), (Subject::Points, 2)]);
     assert_eq!(world.state.paid_points(), Points(20));
 }
 

@@ -1,0 +1,46 @@
+//! Large data that belongs to an entry of the meta row. Every command writes that row, so such data has a table of its own.
+//! Its key is the log index of the command that stored it.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::points::payout::{Payout, PayoutRow};
+use crate::supers::restore::report::Difference;
+use crate::{Effects, LogIndex, Operation, RowWrite, State};
+
+/// A row of the table. There are none below feature level 7.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Attachment {
+    /// The operation that a request for approvals describes, unless it closes a payout.
+    #[n(0)]
+    Change(#[n(0)] Box<Operation>),
+    /// The payout that a request for approvals shows.
+    #[n(1)]
+    Close(#[n(0)] Box<Payout>, #[n(1)] Vec<PayoutRow>),
+    /// A part of the report of the last restore.
+    #[n(2)]
+    Differences(#[n(0)] Vec<Difference>),
+}
+
+impl State {
+    pub(crate) fn attach(&mut self, attachment: Attachment, fx: &mut Effects) {
+        let attachment = Arc::new(attachment);
+        fx.writes.push(RowWrite::Attachment(fx.index, Some(Arc::clone(&attachment))));
+        self.attachments.insert(fx.index, attachment);
+    }
+
+    pub(crate) fn drop_attachment(&mut self, index: LogIndex, fx: &mut Effects) {
+        if self.attachments.contains_key(&index) {
+            self.attachments.remove(&index);
+            fx.writes.push(RowWrite::Attachment(index, None));
+        }
+    }
+
+    pub(crate) fn drop_attachments(&mut self, fx: &mut Effects) {
+        fx.writes.extend(self.attachments.keys().map(|index| RowWrite::Attachment(*index, None)));
+        self.attachments.clear();
+    }
+}

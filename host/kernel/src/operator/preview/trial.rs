@@ -1,0 +1,146 @@
+//! Applies new settings to a copy of the state, and compares its members with those of a copy that keeps the old ones.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::SettingEffect;
+use crate::base::format::pluralize;
+use crate::base::limits::SIGNED_EXPIRY_MS;
+use crate::members::Member;
+use crate::{Effects, Mode, NodeId, Points, RoundId, Settings, State};
+
+/// The number of members that a text names.
+const NAMED_MEMBERS: usize = 5;
+
+/// What only the new settings do to a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fate {
+    Removed,
+    /// Its ban or suspension ends earlier, in this round.
+    BanEnds(RoundId),
+    /// Payouts no longer accept its address.
+    Unpaid,
+    LeavesQueue,
+    LeavesPool,
+    /// Its row differs in another way.
+    Changed,
+}
+
+pub(super) fn effects(state: &State, now: &Settings, next: &Settings) -> Vec<SettingEffect> {
+    let unchanged = run(state, now);
+    let fates_with = |settings: &Settings| fates(&unchanged, &run(state, settings));
+    let all = fates_with(next);
+    let pairs = now.entries().into_iter().zip(next.entries());
+    let changed: Vec<_> = pairs.filter(|(old, new)| !all.is_empty() && old != new).map(|(old, _)| old).collect();
+    // For each changed setting, the fates if it alone keeps its old value.
+    let without = |(key, old): &(&'static str, String)| {
+        let mut settings = next.clone();
+        (*key, settings.set_unchecked(key, old).map(|()| fates_with(&settings)).unwrap_or_default())
+    };
+    let without: Vec<_> = changed.iter().rev().map(without).collect();
+    let effect = |(fate, nodes): (Fate, Vec<NodeId>)| {
+        let cause = without.iter().find(|(_, fates)| fates.get(&fate) != Some(&nodes)).or(without.first())?;
+        let text = format!("{} This affects {}.", describe(fate, &nodes, state), names(&nodes, state));
+        Some(SettingEffect { setting: cause.0, members: nodes.len() as u64, text, nodes })
+    };
+    all.into_iter().filter_map(effect).collect()
+}
+
+/// The state after the first round with these settings, if nothing is observed or decided until then.
+fn run(state: &State, settings: &Settings) -> State {
+    let mut copy = state.clone();
+    let fx = &mut Effects::new(state.meta.applied, Mode::Simulated);
+    // A signed request delays a removal by at most a day, so the trial looks past its expiry.
+    copy.meta.stamp_ms = copy.meta.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS);
+    copy.meta.settings_next = Some((RoundId(0), settings.clone()));
+    for _ in 0..2 {
+        copy.meta.settled = copy.meta.settled.next();
+        // One settlement removes only a part of many members.
+        let mut before = usize::MAX;
+        while copy.members.len() < before {
+            before = copy.members.len();
+            copy.update_queue(copy.meta.settled, fx);
+        }
+        copy.activate_scheduled_settings(copy.meta.settled.next(), fx);
+    }
+    copy
+}
+
+fn fates(unchanged: &State, changed: &State) -> BTreeMap<Fate, Vec<NodeId>> {
+    let mut all: BTreeMap<Fate, Vec<NodeId>> = BTreeMap::new();
+    for (node, old) in unchanged.members.iter() {
+        let found = match changed.members.get(node) {
+            Some(new) => fates_of_member((unchanged, old), (changed, new)),
+            None => Vec::from([Fate::Removed]),
+        };
+        found.into_iter().for_each(|fate| all.entry(fate).or_default().push(*node));
+    }
+    all
+}
+
+fn fates_of_member((unchanged, old): (&State, &Member), (changed, new): (&State, &Member)) -> Vec<Fate> {
+    let mut found = Vec::new();
+    if new.hot.until < old.hot.until {
+        found.push(Fate::BanEnds(new.hot.until));
+    }
+    if unchanged.accepted_address(old).is_some() && changed.accepted_address(new).is_none() {
+        found.push(Fate::Unpaid);
+    }
+    if old.hot.queue_state.is_queued() && !new.hot.queue_state.is_queued() {
+        found.push(Fate::LeavesQueue);
+    }
+    if old.profile.listing().is_some() && new.profile.listing().is_none() {
+        found.push(Fate::LeavesPool);
+    }
+    if found.is_empty() && old != new {
+        found.push(Fate::Changed);
+    }
+    found
+}
+
+fn describe(fate: Fate, nodes: &[NodeId], state: &State) -> String {
+    let count = |one, more| pluralize(&nodes.len(), one, more);
+    let them = if nodes.len() == 1 { "it" } else { "them" };
+    let earned = nodes.iter().filter_map(|node| state.members.get(node)).map(|member| member.hot.earned);
+    let points = earned.fold(Points::ZERO, Points::plus);
+    match fate {
+        Fate::Removed => {
+            let moved = pluralize(&points, "earned point goes", "earned points go");
+            let moved = if points > Points::ZERO {
+                format!(", and {moved} to wallets, which no payout covers")
+            } else {
+                String::new()
+            };
+            let members = count("member that left is", "members that left are");
+            format!("{members} forgotten{moved}. Setting the old value again does not restore {them}.")
+        }
+        Fate::BanEnds(round) => format!(
+            "{} in round {round}. Setting the old value again does not restore {them}.",
+            count("ban ends", "bans end")
+        ),
+        Fate::Unpaid => format!(
+            "{} a payout address of another form. Payouts leave {them} out until the owner sets a new one, and {} so far.",
+            count("member has", "members have"),
+            pluralize(&points, "point waits", "points wait"),
+        ),
+        Fate::LeavesQueue => format!("{} the queue after a long absence.", count("member leaves", "members leave")),
+        Fate::LeavesPool => format!("{} the pool.", count("member leaves", "members leave")),
+        Fate::Changed => {
+            format!("The cluster forgets or changes what it has stored about {}.", count("member", "members"))
+        }
+    }
+}
+
+fn names(nodes: &[NodeId], state: &State) -> String {
+    let name = |node: &NodeId| match state.members.get(node).map(|member| member.profile.name.as_str()) {
+        Some("") | None => node.to_string(),
+        Some(name) => name.into(),
+    };
+    let named = nodes.iter().take(NAMED_MEMBERS).map(name).collect::<Vec<_>>().join(", ");
+    match nodes.len().saturating_sub(NAMED_MEMBERS) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}

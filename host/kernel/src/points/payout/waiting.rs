@@ -1,0 +1,38 @@
+//! Points that a payout leaves waiting do not keep its price. Previews warn of that.
+
+use super::Payout;
+use crate::points::amounts::{Basis, Price};
+use crate::{Points, State};
+
+impl Payout {
+    /// The points of its period that it does not pay.
+    pub fn waiting_points(&self) -> Points {
+        let shares = [self.without_address, self.below_minimum, self.expelled, self.returned_share()];
+        shares.iter().fold(Points::ZERO, |sum, share| sum.plus(share.points))
+    }
+}
+
+impl State {
+    /// The earlier payouts with a price whose points wait for the next payout, each with those points. They are what the
+    /// last payout has left, and what was returned since.
+    pub fn waiting_since(&self) -> impl Iterator<Item = (&Payout, &Price, Points)> {
+        let last = self.payouts.len() as u32;
+        self.payouts.values().filter_map(move |payout| {
+            let points = if payout.number == last {
+                payout.waiting_points()
+            } else if payout.returned_after() == Some(last) {
+                payout.returned_share().points
+            } else {
+                Points::ZERO
+            };
+            Some((payout, payout.price.as_ref()?, points)).filter(|_| points > Points::ZERO)
+        })
+    }
+
+    /// Those of [`State::waiting_since`] whose points `next` would pay at another price.
+    pub fn repriced_by(&self, next: &Payout) -> impl Iterator<Item = (&Payout, &Price, Points)> {
+        let rate = |price: &Price| (price.basis == Basis::Rate).then(|| price.value.clone());
+        let new_rate = next.price.as_ref().and_then(rate);
+        self.waiting_since().filter(move |(_, old, _)| new_rate.is_none() || rate(old) != new_rate)
+    }
+}

@@ -1,0 +1,33 @@
+//! The details of a request for approvals, or of the last restore.
+
+use std::sync::Arc;
+
+use kernel::machine::attachment::Attachment;
+use kernel::{LogIndex, RowWrite};
+use redb::{ReadTransaction, WriteTransaction};
+
+use crate::error::{StoreError, disk_error};
+use crate::rows::{decode, each_u64_row, encode};
+use crate::tables::ATTACHMENTS;
+
+const TABLE: &str = "attachments";
+
+pub(crate) fn load(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite)) -> Result<(), StoreError> {
+    each_u64_row(reader, ATTACHMENTS, |key, bytes| {
+        take(RowWrite::Attachment(LogIndex(key), Some(Arc::new(decode(TABLE, key, bytes)?))));
+        Ok(())
+    })
+}
+
+pub(crate) fn write(
+    transaction: &WriteTransaction,
+    index: LogIndex,
+    row: Option<&Attachment>,
+) -> Result<(), StoreError> {
+    let mut table = transaction.open_table(ATTACHMENTS).map_err(disk_error)?;
+    match row {
+        Some(row) => table.insert(index.0, encode(TABLE, row)?.as_slice()).map_err(disk_error)?,
+        None => table.remove(index.0).map_err(disk_error)?,
+    };
+    Ok(())
+}
