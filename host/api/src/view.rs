@@ -22,7 +22,9 @@ mod incident;
 mod inputs;
 mod keys;
 mod ledger;
+mod lists;
 mod nodes;
+mod page;
 mod operators;
 mod owner;
 mod paging;
@@ -53,7 +55,7 @@ pub use approvals::{
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
-    ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,
+    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,
     PoolState, PoolView, RoundChecks, ServiceView,
 };
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
@@ -73,6 +75,8 @@ pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswe
 use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
+pub use lists::{FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows, SyncListBody, labels_of};
+pub use page::{PageBody, PageView};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
     is_connected, last_answer_ms, other_view,

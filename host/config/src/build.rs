@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use kernel::checks::CheckMode;
+use kernel::checks::exchange::Transport;
 use kernel::checks::service::Service;
 use kernel::policies::decide::Slot;
 
@@ -145,7 +146,16 @@ fn service(values: &mut Values) -> Option<Service> {
             Ok(_) | Err(_) => {}
         }
     }
-    Service::new(port, &path, &name).ok()
+    let scheme = values.get(&keys::SERVICE_TLS).then_some(Transport::Https);
+    if scheme.is_some() && port == 0 {
+        report_missing(
+            values,
+            &keys::SERVICE_TLS,
+            &keys::SERVICE_PORT,
+            "add the port of the service, such as port = 443",
+        );
+    }
+    Service::new(port, &path, &name).ok().map(|service| Service { scheme, ..service })
 }
 
 fn tls(values: &mut Values) -> Option<TlsFiles> {

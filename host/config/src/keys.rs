@@ -236,6 +236,8 @@ keys! {
         "prefix for the paths of HTTP checks, such as \"/debian\"";
     "service.name" = "", FOLLOWER, SERVICE_NAME: String = printable(NAME_BYTES),
         "DNS name for the header `Host` and for TLS, such as \"mirror.example.org\"; supers never resolve it";
+    "service.tls" = false, FOLLOWER, SERVICE_TLS: bool = types::SWITCH,
+        "the service speaks TLS, so it is checked and published as HTTPS even if the network's check uses HTTP";
 
     "policy.reward.component" = "builtin:reward-flat", SUPER, REWARD_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";

@@ -12,6 +12,8 @@ use minicbor::{Decode, Encode};
 use crate::checks::service::ServiceData;
 use crate::members::admission::AdmissionError;
 use crate::members::facts::LastSeen;
+use crate::members::labels::Labels;
+use crate::members::list::ListEntry;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
@@ -26,6 +28,8 @@ pub mod admission;
 pub mod facts;
 pub mod goodbye;
 pub mod join;
+pub mod labels;
+pub mod list;
 pub mod owner;
 mod profile;
 pub mod queue;
@@ -147,6 +151,12 @@ pub struct Profile {
     /// Set if it answered in its last round, and was not up because of its check: the first round of that series.
     #[n(20)]
     pub without_service_since: Option<RoundId>,
+    /// Set if it is a [listed member](list). Its `ip` is then a placeholder.
+    #[n(21)]
+    pub list_entry: Option<Box<ListEntry>>,
+    /// The labels that operators have set; `None` if there are none.
+    #[n(22)]
+    pub labels: Option<Labels>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.

@@ -3,6 +3,7 @@
 pub mod idempotency;
 pub mod names;
 pub mod operate;
+pub mod page;
 pub mod preview;
 pub mod properties;
 pub mod tags;

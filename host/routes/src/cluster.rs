@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod changes;
+pub mod page;
 pub mod restore;
 pub mod settings;
 pub mod time;

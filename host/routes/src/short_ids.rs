@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::{Code, Problem};
 use kernel::members::Member;
-use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State, is_name};
+use kernel::members::list::is_member_name;
+use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State};
 use rest::short_ids::single;
 
 use crate::App;
@@ -78,7 +79,7 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
 
 /// Whether a text that is no key can be a name, or the first digits of a key.
 pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
-    *error != ParseIdError::WeakKey && (is_name(text.trim()) || IdPrefix::parse(text).is_some())
+    *error != ParseIdError::WeakKey && (is_member_name(text.trim()) || IdPrefix::parse(text).is_some())
 }
 
 type Candidates = BTreeMap<String, BTreeSet<NodeId>>;

@@ -79,8 +79,9 @@ impl Checker {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Takes the allowed networks and ports from a config. Returns whether they changed.
+    /// Takes the network's name, and the allowed networks and ports, from a config. Returns whether the latter changed.
     pub fn configure(&self, config: &Config) -> bool {
+        self.inner.parts.engine.prober.set_network(&config.cluster_id, config.public_url.as_deref());
         let mut filter = config.check_filter.clone();
         // Behind a router, the public address of this machine is on none of its interfaces.
         filter.own.extend(config.advertise.as_ref().and_then(|address| address.host.parse::<IpAddr>().ok()));

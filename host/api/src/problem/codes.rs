@@ -272,8 +272,11 @@ codes! {
     BadEndpoint "bad_endpoint" 400 "the endpoint is invalid",
         "its host, port, path or server name has the wrong form",
         "write it like mirror.example.org:443/debian, 192.0.2.1:123 or [2001:db8::1]:80";
+    ListShrinks "list_shrinks" 409 "the list would lose many nodes",
+        "the rows are empty, or lack more than a fifth of the list; nothing was changed",
+        "check that the file is complete; if it is, repeat the sync with `allow_shrink`";
     EndpointTaken "endpoint_taken" 409 "another member has that endpoint",
-        "an operator approved the same host and port for another member",
+        "an operator approved the same host, port and path for another member",
         "withdraw that approval first: `pingward nodes set NODE --endpoint none`";
     UnknownPolicy "unknown_policy" 404 "there is no such policy in the slot",
         "no policy with this digest is staged or in use", "`pingward policy list` shows the policies; stage this one again if it was removed";

@@ -1,6 +1,7 @@
 //! Members and supers as JSON.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use config::Role;
 use kernel::members::admission::AdmissionError;
@@ -12,6 +13,7 @@ use utoipa::ToSchema;
 use wire::records::NodeInfo;
 
 use super::explanation::RoundExcuse;
+use super::lists::{ListMembership, labels_of};
 use super::{
     Cause, CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
     RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
@@ -128,6 +130,14 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub payout_address_refused: bool,
+    /// Its row, if it is a listed member; otherwise null. A listed member is never `connected`, and has no `ip` and no pings.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub list: Option<ListMembership>,
+    /// Its labels, such as `{"country": "DE"}`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub labels: BTreeMap<String, String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
     /// Its last 16 earlier keys, oldest first.
@@ -169,8 +179,8 @@ pub struct NodeView {
     pub reliability: ReliabilityColumns,
     /// The accepted range of protocol versions, if the node is excluded because of its version; otherwise null.
     pub outdated: Option<String>,
-    /// Where its service is: `host:port` with the prefix of paths. Null if it has none, or if it is not in the pool and
-    /// the client may not see addresses.
+    /// Where its service is: `host:port` with the prefix of paths, or a URL if it has its own scheme. Null if it has none, or
+    /// if it is neither listed nor in the pool and the client may not see addresses.
     pub endpoint: Option<String>,
     /// Whether its endpoint is in the pool.
     #[serde(default)]
@@ -193,15 +203,18 @@ impl NodeView {
         let (profile, hot) = (&member.profile, &member.hot);
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
         let facts = state.facts_of(member);
+        let shows_source = observation.shows_addresses && !member.is_listed();
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
             role: Role::Follower.name().into(),
-            ip: observation.shows_addresses.then(|| format_ip(&profile.ip)),
-            port: observation.shows_addresses.then_some(profile.port),
+            ip: shows_source.then(|| format_ip(&profile.ip)),
+            port: shows_source.then_some(profile.port),
+            list: ListMembership::of(member),
+            labels: labels_of(member),
             rest: profile.rest.clone().filter(|_| observation.shows_addresses),
             address: profile.address.clone().filter(|_| observation.shows_addresses),
-            version: Some(profile.version.to_string()),
+            version: (!member.is_listed()).then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.name().into()),
             connected: is_connected(member, observation),
@@ -226,7 +239,10 @@ impl NodeView {
                 .map(|at| observation.now_ms.saturating_sub(at)),
             reliability: ReliabilityColumns::of(member, state),
             outdated: observation.accepted_versions.clone(),
-            endpoint: profile.endpoint().filter(|_| observation.shows_endpoint()).map(|endpoint| endpoint.to_string()),
+            endpoint: profile
+                .endpoint()
+                .filter(|_| observation.shows_endpoint() || member.is_listed())
+                .map(|endpoint| endpoint.to_string()),
             in_pool: observation.in_pool,
             check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
         }
@@ -234,8 +250,11 @@ impl NodeView {
 }
 
 /// When a member last answered a super, ms since 1970; estimated if it has no stream to this one. `None` if it never
-/// answered.
+/// answered, or is listed and so gets no pings.
 pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &State) -> Option<u64> {
+    if member.is_listed() {
+        return None;
+    }
     let round = match member.profile.without_service_since {
         None => member.hot.last_up,
         Some(_) if member.has_answered() => state.meta.settled,
@@ -249,7 +268,8 @@ pub fn last_answer_ms(member: &Member, observation: &NodeObservation, state: &St
 
 /// Whether a member has a stream to this super, or answered another one in the last settled round.
 pub fn is_connected(member: &Member, observation: &NodeObservation) -> bool {
-    observation.connected || member.has_answered() && member.hot.last_pinged_by & observation.other_seats != 0
+    let has_answered_another = member.has_answered() && member.hot.last_pinged_by & observation.other_seats != 0;
+    observation.connected || has_answered_another && !member.is_listed()
 }
 
 /// A super, a validator or a bootstrap node.
@@ -290,6 +310,8 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         owner: None,
         payout_address: None,
         payout_address_refused: false,
+        list: None,
+        labels: BTreeMap::new(),
         next_key: None,
         former_keys: Vec::new(),
         condition: None,

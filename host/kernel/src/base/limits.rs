@@ -124,6 +124,8 @@ pub const PAYOUT_NAME_CHARS: usize = 64;
 pub const PAYOUT_ADDRESS_BYTES: usize = 256;
 /// Most rows of a payout that one command returns, because they are all in one log entry.
 pub const RETURNED_ROWS: usize = 10_000;
+/// Most members that one command of a sync changes. With the longest URLs and labels, they still fit a log entry.
+pub const LIST_CHANGE_ROWS: usize = 1_000;
 /// Days for which the points of an absent member wait at least for a payout or an address: more than a quarter.
 pub const PAYOUT_WAIT_DAYS: u64 = 100;
 /// How long the answer to an operator's request with an idempotency key is stored. A script that failed at night can

@@ -19,7 +19,7 @@ use super::CheckMode;
 use super::common_cause::Symptom;
 use super::damping::Damping;
 use super::finding::Finding;
-use super::service::Endpoint;
+use super::service::{Endpoint, Host};
 use crate::members::{Absence, Member, QueueState};
 use crate::{Effects, FeatureLevel, Ip, NodeId, RoundId, RoundRecord, State};
 
@@ -32,6 +32,8 @@ pub struct PoolEntry<'a> {
     pub node: &'a NodeId,
     pub member: &'a Member,
     pub endpoint: Endpoint,
+    /// The address of the endpoint, or that at which its name passed; `None` until a super has reported that.
+    pub address: Option<Ip>,
     /// Whether it is listed without a current pass.
     pub is_old: bool,
 }
@@ -150,19 +152,24 @@ impl State {
         let mut entries = Vec::new();
         let mut addresses = BTreeSet::new();
         let is_interrupted = self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
-        for (node, member) in self.members.iter().filter(|(_, member)| self.is_listed(member)) {
+        for (node, member) in self.members.iter().filter(|(_, member)| self.is_in_pool(member)) {
             // When an endpoint passes to another member, both can have a passed check for a round.
-            if let Some(endpoint) = member.profile.endpoint()
-                && addresses.insert((endpoint.host.clone(), endpoint.service.port))
-            {
+            let Some(endpoint) = member.profile.endpoint() else { continue };
+            let path = member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
+            let path = path.filter(|_| self.has_level(FeatureLevel::SEVEN)).unwrap_or_default();
+            if addresses.insert((endpoint.host.clone(), endpoint.service.port, path)) {
                 let is_old = is_interrupted || member.profile.listing().is_some_and(|listing| listing.is_old);
-                entries.push(PoolEntry { node, member, endpoint, is_old });
+                let address = match endpoint.host {
+                    Host::Ip(ip) => Some(ip),
+                    Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
+                };
+                entries.push(PoolEntry { node, member, endpoint, address, is_old });
             }
         }
         entries
     }
 
-    fn is_listed(&self, member: &Member) -> bool {
+    fn is_in_pool(&self, member: &Member) -> bool {
         let has_place = if self.has_level(FeatureLevel::SIX) {
             member.keeps_place() && member.profile.listing().is_some()
         } else {
@@ -182,7 +189,7 @@ impl State {
         // A member that keeps its place during maintenance or a suspension gets no traffic, so its age does not matter.
         let all_are_old = renewal.is_interrupted || !self.has_level(FeatureLevel::SEVEN);
         let is_old = |member: &Member| all_are_old || member.profile.listing().is_some_and(|listing| listing.is_old);
-        if !self.members.values().any(|member| self.is_listed(member) && is_old(member)) {
+        if !self.members.values().any(|member| self.is_in_pool(member) && is_old(member)) {
             return None;
         }
         Some(OldPool { since: renewal.round, since_ms: renewal.settled_ms, cause })

@@ -8,6 +8,7 @@ use core::net::{IpAddr, SocketAddr};
 use minicbor::{Decode, Encode};
 
 use super::damping::Damping;
+use super::exchange::Transport;
 use super::failure::Failure;
 use super::pool::Listing;
 use crate::members::{Member, Profile, QueueState};
@@ -30,15 +31,20 @@ pub struct Service {
     /// The name in the header `Host` and in TLS; it is never resolved. Empty = the host of the endpoint.
     #[n(2)]
     pub name: String,
+    /// The scheme of its URL; `None` = that of the check, as always below feature level 7.
+    #[n(3)]
+    pub scheme: Option<Transport>,
 }
 
 /// Why a service or an endpoint is invalid. The texts say how to write it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceError {
     Port,
     Path,
     Name,
     Endpoint,
+    Scheme,
+    Url,
 }
 
 impl fmt::Display for ServiceError {
@@ -50,7 +56,11 @@ impl fmt::Display for ServiceError {
                 "the path must be like /debian, with at most {PATH_BYTES} letters, digits and `/-._~`, and without `..`"
             ),
             Self::Name => f.write_str("the name must be a DNS name such as mirror.example.org"),
-            Self::Endpoint => f.write_str("write HOST:PORT or HOST:PORT/PATH, and an IPv6 address in brackets"),
+            Self::Endpoint => f.write_str("write HOST:PORT, HOST:PORT/PATH or a URL, and an IPv6 address in brackets"),
+            Self::Scheme => f.write_str("checks speak only http, https, ntp, tcp, tls and udp"),
+            Self::Url => {
+                f.write_str("write a URL such as https://mirror.example.org/debian, without a user or a query")
+            }
         }
     }
 }
@@ -64,8 +74,15 @@ impl Service {
             "" => String::new(),
             path => format!("/{path}"),
         };
-        let service = Self { port, path, name: normal_name(name) };
+        let service = Self { port, path, name: normal_name(name), scheme: None };
         service.check().map(|()| service)
+    }
+
+    /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
+    /// do so until they are upgraded. A follower can offer TLS, but cannot escape a check that demands it.
+    pub(crate) fn as_declared_at(&self, level: FeatureLevel) -> Option<Self> {
+        let scheme = self.scheme.filter(|scheme| *scheme == Transport::Https && level >= FeatureLevel::SEVEN);
+        (level >= FeatureLevel::FIVE).then(|| Self { scheme, ..self.clone() })
     }
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
@@ -132,6 +149,19 @@ pub fn text_with_address(text: &str, tried: Option<Ip>) -> String {
     }
 }
 
+/// The schemes of URLs, each with its usual port.
+const SCHEMES: [(&str, Transport, Option<u16>); 6] = [
+    ("http", Transport::Http, Some(80)),
+    ("https", Transport::Https, Some(443)),
+    ("ntp", Transport::Udp, Some(123)),
+    ("tcp", Transport::Tcp, None),
+    ("tls", Transport::Tls, None),
+    ("udp", Transport::Udp, None),
+];
+
+/// Host, port and path.
+pub(crate) type EndpointKey<'a> = (&'a Host, u16, &'a str);
+
 /// A service with its address.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Endpoint {
@@ -142,12 +172,12 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Reads `HOST:PORT` or `HOST:PORT/PATH`. `name` is that of the [`Service`], and may be empty.
+    /// Reads `HOST:PORT`, `HOST:PORT/PATH` or a URL. `name` is that of the [`Service`], and may be empty.
     pub fn parse(text: &str, name: &str) -> Result<Self, ServiceError> {
-        let (address, path) = text.split_once('/').unwrap_or((text, ""));
         if text.contains("://") {
-            return Err(ServiceError::Endpoint);
+            return Self::parse_url(text, name);
         }
+        let (address, path) = text.split_once('/').unwrap_or((text, ""));
         let (host, port) = address.rsplit_once(':').ok_or(ServiceError::Endpoint)?;
         let port = port.parse().map_err(|_| ServiceError::Port)?;
         let host = match address.parse::<SocketAddr>() {
@@ -158,7 +188,60 @@ impl Endpoint {
         endpoint.check().map(|()| endpoint)
     }
 
-    fn check(&self) -> Result<(), ServiceError> {
+    /// Reads a URL. Its port may be left out if the scheme has a usual one.
+    pub fn parse_url(text: &str, name: &str) -> Result<Self, ServiceError> {
+        let (scheme, rest) = text.split_once("://").ok_or(ServiceError::Url)?;
+        let scheme = SCHEMES.iter().find(|(known, ..)| known.eq_ignore_ascii_case(scheme));
+        let (_, transport, usual_port) = scheme.ok_or(ServiceError::Scheme)?;
+        if rest.contains(['@', '?', '#']) || rest.contains("://") {
+            return Err(ServiceError::Url);
+        }
+        let (address, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let address = match usual_port {
+            _ if address.contains(':') && !address.ends_with(']') => address.into(),
+            Some(port) => format!("{address}:{port}"),
+            None => return Err(ServiceError::Port),
+        };
+        let as_url_error = |error| if error == ServiceError::Endpoint { ServiceError::Url } else { error };
+        let mut endpoint = Self::parse(&format!("{address}/{path}"), name).map_err(as_url_error)?;
+        endpoint.service.scheme = Some(*transport);
+        Ok(endpoint)
+    }
+
+    /// How a check with this transport reaches the endpoint. Its scheme decides only whether TLS is used.
+    pub fn transport(&self, check: Transport) -> Transport {
+        let uses_tls = match self.service.scheme {
+            Some(Transport::Https | Transport::Tls) => true,
+            Some(Transport::Http | Transport::Tcp) => false,
+            Some(Transport::Udp) | None => return check,
+        };
+        match (check, uses_tls) {
+            (Transport::Http | Transport::Https, true) => Transport::Https,
+            (Transport::Http | Transport::Https, false) => Transport::Http,
+            (Transport::Tcp | Transport::Tls, true) => Transport::Tls,
+            (Transport::Tcp | Transport::Tls, false) => Transport::Tcp,
+            (Transport::Udp, _) => Transport::Udp,
+        }
+    }
+
+    /// The name of its scheme, if its port is the usual one of that.
+    fn scheme_of_usual_port(&self) -> Option<&'static str> {
+        let wanted = (self.service.scheme?, Some(self.service.port));
+        SCHEMES.iter().find(|(_, transport, port)| (*transport, *port) == wanted).map(|(name, ..)| *name)
+    }
+
+    /// Its URL without the scheme, and without a usual port. One server has the same place over HTTP and HTTPS.
+    pub fn place(&self) -> String {
+        let address = if self.scheme_of_usual_port().is_some() { self.host.to_string() } else { self.address() };
+        address + &self.service.path
+    }
+
+    /// What no two approved endpoints have in common.
+    pub(crate) fn key(&self) -> EndpointKey<'_> {
+        (&self.host, self.service.port, &self.service.path)
+    }
+
+    pub(crate) fn check(&self) -> Result<(), ServiceError> {
         match &self.host {
             Host::Name(name) if !is_dns_name(name) => Err(ServiceError::Endpoint),
             Host::Name(_) | Host::Ip(_) => self.service.check(),
@@ -188,7 +271,10 @@ impl Endpoint {
 /// As [`Endpoint::parse`] reads it.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.address(), self.service.path)
+        if let Some(scheme) = self.scheme_of_usual_port().or(self.service.scheme.map(Transport::name)) {
+            write!(f, "{scheme}://")?;
+        }
+        f.write_str(&self.place())
     }
 }
 
@@ -218,6 +304,9 @@ pub struct ServiceData {
     pub withdrawn: Option<Listing>,
     #[n(11)]
     pub damping: Option<Damping>,
+    /// If the endpoint has a name: an address at which it passed its last check. Load balancers get this instead of the name.
+    #[n(12)]
+    pub resolved: Option<Ip>,
     // The remaining fields are `None` from feature level 7 on.
     #[n(3)]
     pub(crate) has_passed: Option<bool>,
@@ -291,6 +380,7 @@ impl Profile {
             data.since = settled;
             data.listing = None;
             data.withdrawn = None;
+            data.resolved = None;
             data.has_passed = None;
         }
     }
@@ -313,8 +403,12 @@ impl State {
     /// Checks that an endpoint is valid, and approved for no other member.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
         endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+        // From feature level 7 on, one server can be several members, each with its own path.
+        let conflicts = |own: &Endpoint| {
+            if self.has_level(FeatureLevel::SEVEN) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
+        };
         let has_it =
-            |member: &Member| member.profile.approved_endpoint().is_some_and(|own| own.shares_address(endpoint));
+            |member: &Member| member.profile.approved_endpoint().is_some_and(conflicts) && !member.is_dropped();
         let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
         if let Some((other, _)) = holder {
             return Err(Rejection::EndpointTaken { node: *other });
@@ -336,6 +430,11 @@ impl State {
         let settled = self.meta.settled;
         let no_member = self.no_member(node);
         let member = self.members.get_mut(node).ok_or(no_member)?;
+        if member.is_listed() {
+            return Err(Rejection::Malformed {
+                what: "the node: its list has its URL; change it there, and sync the list".into(),
+            });
+        }
         let before = member.profile.approved_endpoint();
         if before == endpoint {
             return Ok(Reply::Done);
@@ -352,11 +451,12 @@ impl State {
     }
 
     /// Whether a connected member must join again, because the state lacks the service that it has declared. That is so if
-    /// it connected before the cluster had feature level 5.
+    /// it connected before the cluster had the feature level for that service.
     pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
+        let service = service.and_then(|service| service.as_declared_at(self.meta.level));
         let is_missing = |member: &Member| {
             matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
-                && member.profile.declared_service() != service
+                && member.profile.declared_service() != service.as_ref()
         };
         self.has_level(FeatureLevel::FIVE) && self.members.get(node).is_some_and(is_missing)
     }
@@ -388,12 +488,43 @@ mod tests {
     }
 
     #[test]
+    fn a_url_has_a_scheme_that_decides_about_tls() {
+        let parse = |text| Endpoint::parse(text, "");
+        for text in
+            ["http://a.org/debian", "https://[2001:db8::1]", "https://a.org:8443/x", "ntp://a.org", "udp://a.org:53"]
+        {
+            assert_eq!(parse(text).unwrap().to_string(), text);
+        }
+        let [plain, secure] = ["HTTP://A.org:80/debian/", "https://a.org/debian"].map(|text| parse(text).unwrap());
+        assert_eq!([plain.place(), secure.place()], ["a.org/debian"; 2]);
+        assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Https)), [Transport::Http, Transport::Https]);
+        assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Tcp)), [Transport::Tcp, Transport::Tls]);
+        assert_eq!(parse("rsync://a.org/debian"), Err(ServiceError::Scheme));
+        assert_eq!(parse("tcp://a.org"), Err(ServiceError::Port));
+        for text in ["http://", "http://user@a.org", "http://a.org/?x", "http://a b.org"] {
+            assert_eq!(parse(text), Err(ServiceError::Url), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_follower_can_offer_tls_but_not_refuse_it() {
+        let declared = |scheme, level| {
+            Service { scheme: Some(scheme), ..Service::default() }.as_declared_at(level).unwrap().scheme
+        };
+        assert_eq!(declared(Transport::Https, FeatureLevel::SEVEN), Some(Transport::Https));
+        assert_eq!(
+            [declared(Transport::Http, FeatureLevel::SEVEN), declared(Transport::Https, FeatureLevel::SIX)],
+            [None; 2]
+        );
+    }
+
+    #[test]
     fn an_endpoint_is_shown_as_it_is_read() {
         for text in ["192.0.2.1:80", "[2001:db8::1]:443/debian", "time.example.org:123"] {
             assert_eq!(Endpoint::parse(text, "").unwrap().to_string(), text);
         }
         assert_eq!(Endpoint::parse("[::ffff:192.0.2.1]:80", "").unwrap().to_string(), "192.0.2.1:80");
-        for text in ["example.org", "2001:db8::1:80", "http://example.org:80", "127.1:80", ":80"] {
+        for text in ["example.org", "2001:db8::1:80", "127.1:80", ":80"] {
             assert_eq!(Endpoint::parse(text, ""), Err(ServiceError::Endpoint), "{text}");
         }
         assert_eq!(Endpoint::parse("example.org:65536", ""), Err(ServiceError::Port));

@@ -8,12 +8,13 @@ use super::damping::Damping;
 use super::finding::Finding;
 use super::report::{CheckReport, CheckedRound};
 use super::result::CheckOutcome;
+use super::service::{Endpoint, Host};
 use crate::members::goodbye::Outage;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
-use crate::{ClusterEvent, Effects, FeatureLevel, Mode, RoundRecord, SlotRecord, State};
+use crate::{ClusterEvent, Effects, FeatureLevel, Ip, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the seats and the queue change.
@@ -68,23 +69,27 @@ impl State {
         for (at, (node, member)) in queued.enumerate() {
             let failure = failures.get(at).copied().flatten();
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let mut patience_used = data.patience_used;
+            let (mut patience_used, mut resolved) = (data.patience_used, data.resolved);
             if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
                 patience_used = patience_used.saturating_add(1);
             }
             if checks.outcome(at) == CheckOutcome::Passed {
                 let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
                 member.hot.passed_by = passes.fold(0, |seats, (seat, _)| seats | bit(seat));
+                if matches!(data.approved, Some(Endpoint { host: Host::Name(_), .. })) && data.since < checks.base {
+                    resolved = passed_address(checks, at, resolved);
+                }
                 // A service that passes only now and then would otherwise never get a strike.
                 if Damping::is_steady(data.damping, &self.meta.settings, report.round) {
                     patience_used = 0;
                 }
             }
-            if (data.failure != failure || data.patience_used != patience_used)
+            if (data.failure != failure || data.patience_used != patience_used || data.resolved != resolved)
                 && let Some(data) = &mut member.profile.service
             {
                 data.failure = failure;
                 data.patience_used = patience_used;
+                data.resolved = resolved;
                 fx.store_profile(*node, member);
             }
         }
@@ -143,4 +148,12 @@ impl State {
             }
         }
     }
+}
+
+/// The address to publish for a name that has passed. A super reports one only if it differs from `known`. That stays while it
+/// passes at any super, so that load balancers are not reloaded for a name that leads each super elsewhere.
+fn passed_address(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
+    let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+    let addresses = passes.filter_map(|(seat, _)| checks.address_of(seat, at).or(known));
+    addresses.min_by_key(|ip| (matches!(ip, Ip::V6(_)), Some(*ip) != known))
 }

@@ -37,7 +37,11 @@ pub struct Targets {
 struct KnownService {
     endpoint: Endpoint,
     is_approved: bool,
+    is_in_pool: bool,
+    /// Whether it is a listed member, which every super checks.
     is_listed: bool,
+    /// For a name: the address that the cluster has for it, if any. `None` for an address, and below feature level 7.
+    resolved: Option<Option<Ip>>,
 }
 
 impl Targets {
@@ -49,10 +53,13 @@ impl Targets {
                 && let Some(endpoint) = member.profile.endpoint()
             {
                 claims.push((rank(member), position));
+                let publishes_address = matches!(endpoint.host, Host::Name(_)) && state.has_level(FeatureLevel::SEVEN);
                 services.push(Some(KnownService {
+                    resolved: member.profile.service.as_ref().map(|data| data.resolved).filter(|_| publishes_address),
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
-                    is_listed: member.profile.listing().is_some(),
+                    is_in_pool: member.profile.listing().is_some(),
+                    is_listed: member.is_listed(),
                 }));
             } else {
                 services.push(None);
@@ -69,6 +76,10 @@ impl Targets {
         Self { services, holders, tried }
     }
 
+    pub(super) fn is_listed(&self, position: usize) -> bool {
+        matches!(self.services.get(position), Some(Some(KnownService { is_listed: true, .. })))
+    }
+
     pub(super) fn note_tried(&mut self, position: usize, ip: Ip) {
         if let Some(tried) = self.tried.as_mut().and_then(|tried| tried.get_mut(position)) {
             *tried = Some(ip);
@@ -82,8 +93,10 @@ impl Targets {
             let verdict = results.get(at)?.verdict;
             let is_about_address = [HostReason::AddressNotAllowed.code(), HostReason::NoRoute.code()];
             match verdict.outcome {
+                CheckOutcome::Passed if service.resolved == Some(None) => Some(0_u8),
+                CheckOutcome::Passed if service.resolved.flatten().is_some_and(|known| known != ip) => Some(2),
                 CheckOutcome::Passed if service.is_approved || service.endpoint.host == Host::Ip(ip) => None,
-                CheckOutcome::Passed if !service.is_listed => Some(0_u8),
+                CheckOutcome::Passed if !service.is_in_pool => Some(0),
                 CheckOutcome::Failed => Some(1),
                 CheckOutcome::Passed => Some(2),
                 CheckOutcome::Unknown if is_about_address.contains(&verdict.reason) => Some(3),
@@ -107,15 +120,19 @@ impl Targets {
         Some(found.into_iter().map(|(_, index, value)| Indexed { index, value }).collect())
     }
 
-    /// The target for the member at a position of the queue, whose connection comes from `source`.
+    /// The target for the member at a position of the queue, whose connection comes from `source`. A listed member has none.
     ///
     /// # Errors
     /// The verdict, if there is nothing to dial.
-    pub fn select(&self, position: usize, source: IpAddr) -> Result<Target, Verdict> {
+    pub fn select(&self, position: usize, source: Option<IpAddr>) -> Result<Target, Verdict> {
         let Some(Some(KnownService { endpoint: published, is_approved, .. })) = self.services.get(position) else {
             return Err(HostReason::NoService.into());
         };
-        let host = if *is_approved { published.host.clone() } else { Host::Ip(source.into()) };
+        // No two members have the same approved endpoint.
+        if *is_approved {
+            return Ok(Target { is_published: true, endpoint: published.clone() });
+        }
+        let host = Host::Ip(source.ok_or(HostReason::NoService)?.into());
         let holder = self.holders.get(&(host.clone(), published.service.port));
         if holder.is_some_and(|holder| *holder != position) {
             return Err(HostReason::EndpointTaken.into());
@@ -136,9 +153,13 @@ impl State {
         source: IpAddr,
     ) -> Result<Endpoint, Verdict> {
         let member = self.members.get(node).ok_or(HostReason::NoService)?;
-        let service = service.filter(|service| service.check().is_ok());
-        let declared = || Some(Endpoint { host: Host::Ip(source.into()), service: service?.clone() });
-        let endpoint = member.profile.approved_endpoint().cloned().or_else(declared).ok_or(HostReason::NoService)?;
+        let service =
+            service.filter(|service| service.check().is_ok()).and_then(|it| it.as_declared_at(FeatureLevel::NEWEST));
+        let declared = || Some(Endpoint { host: Host::Ip(source.into()), service: service? });
+        if let Some(approved) = member.profile.approved_endpoint() {
+            return Ok(approved.clone());
+        }
+        let endpoint = declared().ok_or(HostReason::NoService)?;
         let has_it = |member: &Member| member.profile.endpoint().is_some_and(|own| own.shares_address(&endpoint));
         let others = self.queued().filter(|(other, member)| *other != node && has_it(member));
         match others.map(|(_, other)| rank(other)).min() {

@@ -6,8 +6,8 @@
 //!
 //! # Duties of the caller
 //! 1. Call [`CheckWalk::tick`] at [`CheckWalk::next_due_us`]. A late call shows that this super was delayed.
-//! 2. For each check that it returns, call [`CheckWalk::skip`] if the member has no stream to this super. Otherwise get
-//!    its target from [`CheckWalk::begin`], carry out the exchange, and pass the verdict to [`CheckWalk::record`].
+//! 2. For each check that it returns, get its target from [`CheckWalk::begin`], carry out the exchange, and pass the verdict
+//!    to [`CheckWalk::record`].
 //! 3. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
 //!
 //! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
@@ -216,14 +216,13 @@ impl CheckWalk {
         self.end_us
     }
 
-    /// Notes that a member whose check is due has no stream to this super.
-    pub fn skip(&mut self, position: u32) {
-        self.take_began_us(position);
-    }
-
-    /// The target of a check that is due. `source` is the address from which the member is connected to this super. `None`
-    /// if there is nothing to dial: the check then has its result already.
-    pub fn begin(&mut self, position: u32, source: IpAddr) -> Option<Target> {
+    /// The target of a check that is due. `source` is the address from which the member is connected to this super, if it is.
+    /// `None` if there is nothing to dial: the check then has its result already, or is left to other supers.
+    pub fn begin(&mut self, position: u32, source: Option<IpAddr>) -> Option<Target> {
+        if source.is_none() && !self.targets.is_listed(position as usize) {
+            self.take_began_us(position);
+            return None;
+        }
         let selected = self.targets.select(position as usize, source);
         match &selected {
             Ok(target) if target.is_published => {}
@@ -271,14 +270,15 @@ impl CheckWalk {
     }
 
     /// The results for the partial report. Checks that began and have no result are void. So are those that never began,
-    /// if `is_connected` says that the member has a stream to this super.
+    /// if the member is listed, or `is_connected` says that it has a stream to this super.
     pub fn finish(mut self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) -> PartialChecks {
         // This notes a delay that lasts until now.
         let late = self.tick(now_us);
         let never_begun = late.into_iter().chain(self.upcoming()).map(|check| (check.position, check.node));
         for (position, node) in never_begun.collect::<Vec<_>>() {
             if let Some(began_us) = self.began_us.get_mut(position as usize) {
-                *began_us = if is_connected(&node) { Some(now_us) } else { None };
+                *began_us =
+                    if is_connected(&node) || self.targets.is_listed(position as usize) { Some(now_us) } else { None };
             }
         }
         let delay_us = |exchange: &Range<u64>| {

@@ -107,6 +107,10 @@
 //! - Members that are behind together stay in the [`pool`](crate::checks::pool), and every failure of a member's own
 //!   is [damped](crate::checks::damping).
 //! - A member that a restore or an outage removed from the queue loses uptime after a grace period.
+//! - Members can come from a [`list`](crate::members::list), and have [`labels`](crate::members::labels). An endpoint has a scheme,
+//!   and approved ones may share an address. The state has the address at which a name passed, and the texts of the first page.
+//! - A request to close a payout stores its rows, and the close pays those. With a cut-off, a preview's digest is that of its rows.
+//! - The report of a restore is whole, and stays after its confirmation. See [`attachment`](crate::machine::attachment).
 
 use alloc::string::ToString;
 use core::fmt;

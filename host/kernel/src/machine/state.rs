@@ -19,6 +19,7 @@ use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::operator::names::NamedOperator;
+use crate::operator::page::Page;
 use crate::points::compensate::CompensationKeys;
 use crate::points::ledger::Wallet;
 use crate::points::payout::Payout;
@@ -196,6 +197,9 @@ pub struct Meta {
     /// `None` until a service passes its check, as always below [`FeatureLevel::SEVEN`].
     #[n(50)]
     pub usual_times: Option<Vec<UsualTimes>>,
+    /// `None` while the first page has no text, as always below [`FeatureLevel::SEVEN`].
+    #[n(51)]
+    pub page: Option<Page>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

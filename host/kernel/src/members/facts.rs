@@ -64,7 +64,8 @@ impl State {
     }
 
     fn facts_outside_queue(&self, member: &Member, now_ms: u64) -> RoundFacts {
-        if member.hot.queue_state == QueueState::Entering {
+        let is_new_on_list = member.is_on_list() && member.hot.age == 0 && !member.hot.standing.is_excluded();
+        if member.hot.queue_state == QueueState::Entering || is_new_on_list {
             return RoundFacts::default();
         }
         let has_maintenance = !member.hot.standing.is_excluded() && self.is_in_maintenance(member, now_ms);
@@ -87,8 +88,9 @@ impl State {
         now_ms.saturating_sub(served_ms) < LATELY_MS && self.may_return(node, member)
     }
 
-    fn may_return(&self, node: &NodeId, member: &Member) -> bool {
-        member.retirement().is_none() && self.check_key(node).is_ok()
+    /// Whether a member still belongs to the network: it is neither retired, expelled nor dropped from its list.
+    pub fn may_return(&self, node: &NodeId, member: &Member) -> bool {
+        member.retirement().is_none() && !member.is_dropped() && self.check_key(node).is_ok()
     }
 
     /// Stores the facts of a round. Call this before the settlement changes any member.

@@ -14,11 +14,10 @@ use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::reception::full_retry_ms;
 use crate::members::{Absence, Hello, HelloRejection, Member, Profile, QueueState, is_printable, network};
-use crate::policies::decide::Slot;
 use crate::settlement::ban::Ban;
 use crate::{
-    Effects, FeatureLevel, Ip, Join, MemberNumber, Meta, Move, MoveCause, NetworkGroup, NodeId, ProtocolVersion,
-    Rejection, Reply, ReportOutdated, RoundId, Standing, State, is_name,
+    Effects, FeatureLevel, Ip, Join, MemberNumber, Meta, NetworkGroup, NodeId, ProtocolVersion, Rejection, Reply,
+    ReportOutdated, RoundId, State, is_name,
 };
 
 impl State {
@@ -87,6 +86,10 @@ impl State {
         if self.meta.seats.iter().any(|row| row.holder.node == join.node) || self.validators.get(&join.node).is_some() {
             return Err(Rejection::WrongRole);
         }
+        // Nobody has the key of a listed member.
+        if self.members.get(&join.node).is_some_and(Member::is_listed) {
+            return Err(Rejection::WrongRole);
+        }
         if !join.name.is_empty() && !is_name(&join.name) {
             return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
         }
@@ -98,7 +101,7 @@ impl State {
         if !join.rest.as_ref().is_none_or(|rest| is_printable(rest, PONG_ADDRESS_CHARS)) {
             return Err(Rejection::Malformed { what: "the REST address: use at most 64 printable characters".into() });
         }
-        if let Some(Err(error)) = join.service_at(self.meta.level).map(Service::check) {
+        if let Some(Err(error)) = join.service_at(self.meta.level).as_ref().map(Service::check) {
             return Err(Rejection::Malformed { what: alloc::format!("the service: {error}") });
         }
         if !settings.accept_versions.accepts(join.version) {
@@ -219,8 +222,6 @@ impl State {
         let now_ms = self.advance_time(join.now_ms);
         self.check_join(join)?;
         let terms = self.terms_for(join).map_err(Rejection::Admission)?.cloned();
-        let probation = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
-        let index = fx.index;
         let (settled, level) = (self.meta.settled, self.meta.level);
         let existing = self.members.get(&join.node);
         let returns = returns_after_removal(existing);
@@ -253,22 +254,6 @@ impl State {
             }
             QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
         }
-        let mut moved = None;
-        let ban_ends = was_out && member.end_ban(probation, level);
-        if ban_ends {
-            moved = Some(Move {
-                index,
-                node: join.node,
-                round: settled,
-                now_ms,
-                from: Standing::Banned,
-                to: Standing::Probation,
-                strikes: member.hot.strikes,
-                until: None,
-                reason: member.profile.reason.clone(),
-                by: MoveCause::Host,
-            });
-        }
         fx.store_profile(join.node, member);
         fx.store_hot(number);
         if was_out {
@@ -277,16 +262,7 @@ impl State {
                 Some(_) | None => &mut self.meta.joins,
             };
             *entering = entering.saturating_add(1);
-        }
-        // Clear the ban policies' memory of the member, as `bans lift` does. Misses from before the ban must not cause
-        // another ban.
-        if ban_ends && level >= FeatureLevel::ONE {
-            for saved in [false, true] {
-                self.clear_memory(Slot::Ban, saved, number, fx);
-            }
-        }
-        if let Some(moved) = moved {
-            fx.add_move(moved);
+            self.end_ban(join.node, now_ms, fx);
         }
         Ok(Reply::Joined { new })
     }
@@ -319,6 +295,8 @@ impl State {
             returned_at: None,
             service: None,
             without_service_since: None,
+            list_entry: None,
+            labels: None,
         };
         self.members.insert(join.node, Member::new(profile));
     }
@@ -428,9 +406,8 @@ fn changes_network(existing: Option<&Member>, to: &Ip) -> bool {
 }
 
 impl Join {
-    /// Supers of earlier releases ignore the service, so all must do so until they are upgraded.
-    fn service_at(&self, level: FeatureLevel) -> Option<&Service> {
-        self.service.as_ref().filter(|_| level >= FeatureLevel::FIVE)
+    fn service_at(&self, level: FeatureLevel) -> Option<Service> {
+        self.service.as_ref()?.as_declared_at(level)
     }
 }
 
@@ -458,7 +435,7 @@ impl Member {
         !matches!(self.hot.queue_state, QueueState::Queued | QueueState::Entering)
             || (&p.name, p.version, &p.software, p.ip, p.port, &p.rest)
                 != (&join.name, join.version, &join.software, join.ip, join.port, &join.rest)
-            || p.declared_service() != join.service_at(level)
+            || p.declared_service() != join.service_at(level).as_ref()
     }
 
     fn apply_join(&mut self, join: &Join, group: u32, settled: RoundId, level: FeatureLevel) {
@@ -466,7 +443,7 @@ impl Member {
         p.name.clone_from(&join.name);
         p.version = join.version;
         p.software.clone_from(&join.software);
-        p.change_service(settled, |ip, data| (*ip, data.declared) = (join.ip, join.service_at(level).cloned()));
+        p.change_service(settled, |ip, data| (*ip, data.declared) = (join.ip, join.service_at(level)));
         p.port = join.port;
         p.rest.clone_from(&join.rest);
         p.network_group = group;

@@ -443,7 +443,7 @@ impl State {
     }
 
     /// Takes a member out of the queue as a goodbye does, but without the limit of goodbyes.
-    pub(super) fn dequeue(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn dequeue(&mut self, node: NodeId, fx: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.hot.queue_state == QueueState::Entering {
             self.meta.release_join(member);

@@ -48,6 +48,7 @@ impl QueueRule {
         // Nearly all members fail the first two tests, so their profiles need not be read.
         member.hot.queue_state.is_out()
             && member.rounds_absent(self.round) > self.keep_rounds
+            && !member.is_on_list()
             && (self.removes_abandoned || member.hot.earned == Points::ZERO)
             && !self.payout_wait.holds(member, self.round)
             && !member.has_unexpired_request(confirmed_ms)
@@ -70,6 +71,7 @@ impl State {
 
     /// Moves members in and out of the queue, and forgets members that left long ago.
     pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
+        self.queue_listed_members(fx);
         let (rule, confirmed_ms) = (self.queue_rule(round), self.meta.confirmed_ms());
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();

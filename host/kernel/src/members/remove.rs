@@ -20,6 +20,13 @@ impl State {
     /// Why a member cannot be removed; `None` if it can.
     pub fn removal_obstacle(&self, member: &Member) -> Option<String> {
         let (hot, settled) = (&member.hot, self.meta.settled);
+        if member.is_on_list() {
+            return Some("it is on a list: take its row out, and sync the list first".into());
+        }
+        // Its server could otherwise be listed again at once, for another owner.
+        if member.is_listed() && !member.is_unclaimed() && member.retirement().is_none() {
+            return Some("an owner has claimed it: it is forgotten after `guardrails.forget_days`".into());
+        }
         if !hot.queue_state.is_out() {
             return Some("it is in the queue: stop the node first".into());
         }

@@ -39,7 +39,8 @@ impl UnpaidMembers {
 
     /// `None` also for a member that is down or excluded, because its status has that reason.
     pub fn warning(&self, state: &State, node: &NodeId) -> Option<Warning> {
-        let member = state.members.get(node)?;
+        // An unclaimed member earns nothing, whatever the reward policy says.
+        let member = state.members.get(node).filter(|member| !member.is_unclaimed())?;
         let (rounds, reason) = *self.streaks.get(&member.profile.number)?;
         if rounds < UNPAID_ROUNDS || member.hot.presence != Presence::Up || member.hot.standing.is_excluded() {
             return None;

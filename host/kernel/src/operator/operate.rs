@@ -62,6 +62,10 @@ impl State {
                 self.invite((*digest, *valid_ms, *uses, terms), decision, fx)
             }
             Operation::Admit { node, terms } => self.admit_key(*node, terms, decision, fx),
+            Operation::ChangeList(change) => self.change_list(change, decision, fx),
+            Operation::VerifyOwner { node, owner } => self.verify_owner(*node, *owner, decision, fx),
+            Operation::SetLabels { node, labels } => self.set_labels(*node, labels, decision, fx),
+            Operation::SetPage(change) => self.set_page(change, decision, fx),
             Operation::Expel(node) => self.expel(*node, decision, fx),
             Operation::AddOperator { name, role, digest, valid_ms } => {
                 self.add_operator((name, *role, *digest, *valid_ms), decision, fx)

@@ -178,7 +178,10 @@ impl Preview<'_> {
     fn check_versions(&mut self) {
         let (now, next) = (&self.now.accept_versions, &self.next.accept_versions);
         let is_excluded = |m: &Member| {
-            !m.hot.queue_state.is_out() && now.accepts(m.profile.version) && !next.accepts(m.profile.version)
+            !m.hot.queue_state.is_out()
+                && !m.is_listed()
+                && now.accepts(m.profile.version)
+                && !next.accepts(m.profile.version)
         };
         let excluded = self.state.count_members(is_excluded);
         let ours = ProtocolVersion::OURS;

@@ -1,5 +1,6 @@
 //! The properties of each operation, in one table. A new operation does not compile until it has a complete row.
 
+use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
 use crate::policies::approval::Scope;
 use crate::policies::decide::Slot;
@@ -91,6 +92,11 @@ impl Operation {
         let [any, one, two, three, four, five] = [0, 1, 2, 3, 4, 5].map(FeatureLevel);
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
+        // Supers of earlier releases ignore a scheme.
+        let level_of = |endpoint: &Option<Endpoint>| {
+            let has_scheme = endpoint.as_ref().is_some_and(|endpoint| endpoint.service.scheme.is_some());
+            Enforced(if has_scheme { FeatureLevel::SEVEN } else { five })
+        };
         // An owner chooses where the pay goes.
         let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
         let (role, target, level, in_dispute, after_restore, consent) = match self {
@@ -121,15 +127,22 @@ impl Operation {
             Self::AnswerObjection { number: None, .. } => (Operator, None, Assumed(three), Allowed, Kept, Nobody),
             Self::AnswerObjection { number: Some(_), .. } => (Operator, None, Assumed(five), Allowed, Kept, Nobody),
             Self::SetClass { node, .. } => (Operator, Some(Class(*node)), Assumed(any), Allowed, Kept, Nobody),
-            Self::ApproveEndpoint { .. } => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
+            Self::ApproveEndpoint { endpoint, .. } => (Admin, None, level_of(endpoint), Allowed, Kept, Nobody),
+            Self::ChangeList(_) => (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody),
+            Self::VerifyOwner { .. } => {
+                (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Approvers(Scope::Payouts))
+            }
+            Self::SetLabels { .. } | Self::SetPage(_) => {
+                (Operator, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody)
+            }
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
                 (Admin, None, Assumed(two), Allowed, Kept, Nobody)
             }
             Self::Invite { terms, .. } => {
-                (with_terms(terms, Operator), None, Enforced(five), Allowed, Undone, for_owner(terms))
+                (with_terms(terms, Operator), None, level_of(&terms.endpoint), Allowed, Undone, for_owner(terms))
             }
             Self::Admit { node, terms } => {
-                (with_terms(terms, ByKey(*node)), None, Enforced(five), Allowed, Kept, for_owner(terms))
+                (with_terms(terms, ByKey(*node)), None, level_of(&terms.endpoint), Allowed, Kept, for_owner(terms))
             }
             Self::Expel(_) => (Operator, None, Enforced(five), Allowed, Kept, Nobody),
 

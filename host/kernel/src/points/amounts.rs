@@ -29,9 +29,6 @@ pub enum AmountError {
     TooLarge,
     #[n(3)]
     Zero,
-    /// Amounts with different decimals cannot be added.
-    #[n(4)]
-    OtherDecimals,
 }
 
 impl fmt::Display for AmountError {
@@ -43,7 +40,6 @@ impl fmt::Display for AmountError {
             Self::TooPrecise(decimals) => write!(f, "this amount needs --decimals {decimals} or more"),
             Self::TooLarge => f.write_str("this amount is too large"),
             Self::Zero => f.write_str("this amount must be above zero"),
-            Self::OtherDecimals => f.write_str("the payouts have different decimals, so their amounts cannot be added"),
         }
     }
 }
@@ -209,17 +205,15 @@ impl Sheet {
         Self { decimals, lines: BTreeMap::new(), last: Due::default(), cumulative: Due::default() }
     }
 
-    /// Adds all rows of the next payout. Without a price, a point is one token. Each payout is rounded on its own, so a
-    /// later one never lowers a cumulative amount. A returned row gets nothing, and nobody else gets its part of a budget.
+    /// Adds all rows of the next payout. Without a price, a point is one token. Each payout is rounded with its own
+    /// decimals, as owners see it, and then converted. So a later one never lowers a cumulative amount.
+    /// A returned row gets nothing, and nobody else gets its part of a budget.
     pub fn add(
         &mut self,
         rows: &[PayoutRow],
         price: Option<&Price>,
         is_returned: impl Fn(usize) -> bool,
     ) -> Result<(), AmountError> {
-        if price.is_some_and(|price| price.decimals != self.decimals) {
-            return Err(AmountError::OtherDecimals);
-        }
         self.lines.values_mut().for_each(|line| (line.nodes, line.last) = (0, Due::default()));
         let mut total = 0_u64;
         for (position, row) in rows.iter().enumerate() {
@@ -232,9 +226,12 @@ impl Sheet {
             }
         }
         let fraction = price.map_or(Ok((self.decimals.token(), 1)), |price| price.fraction(total))?;
+        let (from, to) = (price.map_or(self.decimals, |price| price.decimals).token(), self.decimals.token());
         self.last = Due::default();
         for line in self.lines.values_mut() {
-            line.last.amount = multiply(fraction, line.last.points)?;
+            let amount = multiply(fraction, line.last.points)?;
+            let converted = if to > from { amount.checked_mul(to / from) } else { Some(amount / (from / to)) };
+            line.last.amount = converted.ok_or(AmountError::TooLarge)?;
             line.cumulative = line.cumulative.plus(line.last)?;
             self.last = self.last.plus(line.last)?;
         }
@@ -299,7 +296,6 @@ mod tests {
         sheet.add(&rows(&[("b", 5), ("c", 5)]), Some(&price(Basis::Budget, "10", 0)), |at| at == 1).unwrap();
         let amounts: Vec<_> = sheet.lines.values().map(|line| (line.last.amount, line.cumulative.amount)).collect();
         assert_eq!((amounts, sheet.cumulative), (vec![(0, 66), (5, 38)], Due { points: 8, amount: 104 }));
-        assert_eq!(sheet.add(&[], Some(&price(Basis::Rate, "1", 2)), |_| false), Err(AmountError::OtherDecimals));
         let added = Sheet::new(Decimals::new(30)).add(&rows(&[("a", i64::MAX)]), None, |_| false);
         assert_eq!(added, Err(AmountError::TooLarge));
     }

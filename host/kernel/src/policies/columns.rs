@@ -47,6 +47,8 @@ pub struct DecisionInputs {
     report: Report,
     partials: Vec<SignedPartialReport>,
     members: Members,
+    /// The positions of the listed members without an owner.
+    unclaimed: Vec<usize>,
     ban_policy: Option<Digest>,
     /// `None` if the ban policy is not called.
     ban: Option<PolicySnapshot>,
@@ -71,6 +73,12 @@ impl DecisionInputs {
         let (reward_policy, reward) = snapshot(Slot::Reward, true);
         Self {
             mode: Mode::Stored,
+            unclaimed: state
+                .queued()
+                .enumerate()
+                .filter(|(_, (_, member))| member.is_unclaimed())
+                .map(|(at, _)| at)
+                .collect(),
             round: RoundInput {
                 number: report.round.0,
                 now_ms,
@@ -132,11 +140,15 @@ impl DecisionInputs {
             Slot::Reward => self.reward.as_ref(),
             Slot::Signing | Slot::Check => None,
         }?;
+        let mut members = Members { extra: snapshot.extra.clone(), ..self.members.clone() };
+        if slot == Slot::Reward {
+            hide_unclaimed(&mut members, &self.unclaimed);
+        }
         Some(Inputs {
             slot,
             config: snapshot.config.clone(),
             round: self.round_for(slot),
-            members: Members { extra: snapshot.extra.clone(), ..self.members.clone() },
+            members,
             memory: snapshot.memory.clone(),
             settings: self.settings.clone(),
         })
@@ -195,6 +207,7 @@ impl DecisionInputs {
 
     fn reward(&mut self, policy: Option<&dyn Policy>, log: &mut Vec<(Slot, LogLine)>) -> SlotDecision<RewardColumns> {
         let Some(snapshot) = self.reward.take() else { return not_called() };
+        hide_unclaimed(&mut self.members, &self.unclaimed);
         self.call(
             Slot::Reward,
             snapshot,
@@ -240,6 +253,15 @@ impl DecisionInputs {
     }
 }
 
+/// The reward policy sees an unclaimed member as down. It would otherwise give it a share of a budget that nobody gets.
+fn hide_unclaimed(members: &mut Members, positions: &[usize]) {
+    for at in positions {
+        if let Some(presence) = members.presence.get_mut(*at) {
+            *presence = presence::DOWN;
+        }
+    }
+}
+
 const fn not_called<C>() -> SlotDecision<C> {
     SlotDecision { policy: None, input: None, answer: Answer::NotCalled, fuel: 0 }
 }
@@ -263,11 +285,9 @@ fn revert_members_not_up(reward: &mut Reward, presence: &[u8], before: &[u8]) {
 fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
     let mut m = Members::with_capacity(report.len());
     let suspect = report.guard_result.is_suspect();
-    let observations =
-        report.presence.iter().zip(&report.facts).zip(report.pinged.iter().zip(&report.answered)).zip(&report.data);
-    for (at, ((_, member), (((presence, facts), (pinged, answered)), data))) in
-        state.queued().zip(observations).enumerate()
-    {
+    let observations = report.presence.iter().zip(&report.facts).zip(&report.data);
+    for (at, ((_, member), ((presence, facts), data))) in state.queued().zip(observations).enumerate() {
+        let (pinged, answered) = report.contacts(at);
         let (profile, hot) = (member.profile.summary(), &member.hot);
         if suspect && *presence != presence::UP {
             m.presence.push(presence::UNKNOWN);
@@ -278,10 +298,10 @@ fn columns(state: &State, report: &Report, now_ms: u64) -> Members {
         } else {
             m.presence.push(*presence);
             let excused = if *presence == presence::DOWN { 0 } else { fact::FAILED_CHECK };
-            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED | excused));
+            m.facts.push(*facts & !(fact::UNCONFIRMED | fact::COMMON_CAUSE | fact::REJECTED | fact::LISTED | excused));
             m.rtt_us.push(report.rtt_us(at));
-            m.observers.push(report.enforced_checks().map_or_else(
-                || u16::from_be_bytes([*pinged, *answered]),
+            m.observers.push(report.deciding_checks(at).map_or_else(
+                || u16::from_be_bytes([pinged, answered]),
                 |checks| {
                     // As in the column `presence`, an answer counts only together with its super's check.
                     let [passed, failed] =

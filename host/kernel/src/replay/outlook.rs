@@ -48,7 +48,7 @@ pub struct Outlook {
     pub rounds: u32,
     /// Whether the round after those is suspect.
     pub ends_suspect: bool,
-    /// Whether it answers, and is down by its check.
+    /// Whether it is down by its check, and not for a lack of answers.
     pub fails_check: bool,
 }
 
@@ -139,7 +139,7 @@ impl Projection {
     pub fn run(mut self, policy: &dyn Policy, mut has_time: impl FnMut() -> bool) -> BTreeMap<NodeId, Outlook> {
         let start = |member: &Member| Outlook {
             strikes: member.hot.strikes,
-            fails_check: member.hot.presence == Presence::Down && member.has_answered(),
+            fails_check: member.hot.presence == Presence::Down && (member.has_answered() || member.is_listed()),
             ..Outlook::default()
         };
         let mut outlooks: BTreeMap<_, _> =

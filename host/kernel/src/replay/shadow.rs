@@ -316,7 +316,8 @@ impl Shadow {
             up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
         drop(members);
         for node in returning {
-            let Some(real) = self.real.members.get(node) else { continue };
+            // A settlement queues a listed member again.
+            let Some(real) = self.real.members.get(node).filter(|real| !real.is_listed()) else { continue };
             if self.simulated.is_closed() && !self.simulated.members.contains_key(node) {
                 let terms = Terms { class: real.profile.class, owner: real.owner_key(), endpoint: None };
                 self.simulated.simulate_operator(Operation::Admit { node: *node, terms });

@@ -1,6 +1,6 @@
 //! Whether a member is to blame for a round in which it did not serve. See `protocol.md#excuses`.
 //!
-//! `blame` tries the excuses in the order of [`ExcuseKind`]. With the first one that applies, policies get the presence
+//! `blame` tries the excuses in turn. With the first one that applies, policies get the presence
 //! `unknown`, and without any they get `down`. Two excuses concern more than one member's round, and so follow when a
 //! report is read ([`Report::excuse`]): the [guard](super::guard) doubts a whole round, and the ban policy decides what
 //! maintenance is worth.
@@ -49,6 +49,8 @@ crate::named_enum! {
         SuspectRound = "suspect_round",
         #[n(10)]
         Maintenance = "maintenance",
+        #[n(11)]
+        NeverPassed = "never_passed",
     }
 }
 
@@ -78,7 +80,7 @@ pub(super) struct Circumstances<'a> {
     /// The last settled round when this one opened.
     pub base: RoundId,
     pub grace: Grace,
-    /// `None` unless checks are enforced.
+    /// `None` unless a check has failed that counts.
     pub evidence: Option<Evidence<'a>>,
     /// An excuse that does not apply. Only simulations set this, to show which scenario needs it.
     pub without: Option<ExcuseKind>,
@@ -86,7 +88,7 @@ pub(super) struct Circumstances<'a> {
 
 /// Judges the member at a position of the report.
 pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings: Pings) -> Blame {
-    use ExcuseKind::{CommonCause, CutOff, Leaving, NoResult, OtherSuper, Outage, Patience, Reconnecting};
+    use ExcuseKind::{CommonCause, CutOff, Leaving, NeverPassed, NoResult, OtherSuper, Outage, Patience, Reconnecting};
     let Circumstances { state, report, grace, .. } = *round;
     let allows = |kind| round.without != Some(kind);
     let excused = |kind, until| Blame { presence: Presence::Unknown, excuse: Some(Excuse { kind, until }) };
@@ -112,6 +114,10 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     }
     if allows(Outage) && is_absent && member.hot.is_unseen_since_outage {
         return excused(Outage, None);
+    }
+    // A new list always has dead rows. Their suspensions would use up the guardrail that protects the others.
+    if allows(NeverPassed) && member.is_listed() && member.hot.last_up == RoundId(0) {
+        return excused(NeverPassed, None);
     }
 
     if observation == Observation::FailedCheck
@@ -151,7 +157,7 @@ impl ExcuseKind {
                 "a super was delayed, did not report, had refused the node for load or for a limit, or could not judge the service"
             }
             Self::Leaving => {
-                "the node had said goodbye, its version was no longer accepted, or an operator had banned it"
+                "the node had said goodbye, its version was no longer accepted, or an operator had banned it or taken it off its list"
             }
             Self::Reconnecting => "the node was new in the queue or had lost its super, and needs time to connect",
             Self::CutOff => "the super could not reach other nodes at that moment either",
@@ -163,6 +169,9 @@ impl ExcuseKind {
             Self::Patience => "a service's first two failed checks can be the start or the end of an outage",
             Self::SuspectRound => "the round was suspect, so the supers may be the cause",
             Self::Maintenance => "its owner had declared maintenance, which the default ban policy excuses",
+            Self::NeverPassed => {
+                "the node comes from a list and has never passed a check, so it has neither traffic nor pay"
+            }
         }
     }
 
@@ -180,6 +189,7 @@ impl ExcuseKind {
             Self::Patience => "with the third failed check, and is renewed once the service passes steadily",
             Self::SuspectRound => "with the next trusted round, or with `pingward rounds accept`",
             Self::Maintenance => "with the maintenance window",
+            Self::NeverPassed => "with the first passed check",
         }
     }
 

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::blame::{Excuse, ExcuseKind};
 use super::{Presence, Report, fact};
+use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
 
 crate::named_enum! {
@@ -17,10 +18,10 @@ crate::named_enum! {
     #[derive(Default, Encode, Decode)]
     #[cbor(index_only)]
     pub enum Observation {
-        /// It answered a ping, and passed its check if checks are enforced.
+        /// It answered a ping, and passed its check if checks are enforced. A listed member passed its check.
         #[n(0)]
         Served = "served",
-        /// It answered a ping. A super failed its enforced check, and none passed it.
+        /// It answered a ping, or is listed. A super failed its check, and none passed it.
         #[n(1)]
         FailedCheck = "failed_check",
         /// It was connected, and answered no ping in time.
@@ -121,6 +122,25 @@ impl RoundFacts {
 }
 
 impl Report {
+    pub(crate) fn is_listed(&self, at: usize) -> bool {
+        self.has_fact(at, fact::LISTED)
+    }
+
+    /// The checks, if they decide whether the member at a position served. A listed member has nothing else to show.
+    pub(crate) fn deciding_checks(&self, at: usize) -> Option<&CheckReport> {
+        if self.is_listed(at) { self.checks.as_deref() } else { self.enforced_checks() }
+    }
+
+    /// The supers that looked for the member at a position, and those that found it, one bit per seat. Every super that has a
+    /// result for a listed member has done both.
+    pub(crate) fn contacts(&self, at: usize) -> (u8, u8) {
+        if let Some(checks) = self.checks.as_deref().filter(|_| self.is_listed(at)) {
+            let seats = checks.by_seat(at).fold(0, |seats, (seat, _)| seats | super::merge::bit(seat));
+            return (seats, seats);
+        }
+        (self.pinged.get(at).copied().unwrap_or_default(), self.answered.get(at).copied().unwrap_or_default())
+    }
+
     /// What the supers saw of the member at a position.
     pub fn observation(&self, at: usize) -> Observation {
         // The reports of simulations have a presence without the pings behind it.
@@ -128,8 +148,9 @@ impl Report {
         if presence == Presence::Up {
             return Observation::Served;
         }
-        if self.answered.get(at).is_some_and(|seats| *seats != 0) {
-            return match self.enforced_checks().map(|checks| checks.outcome(at)) {
+        if self.is_listed(at) || self.answered.get(at).is_some_and(|seats| *seats != 0) {
+            return match self.deciding_checks(at).map(|checks| checks.outcome(at)) {
+                None if self.is_listed(at) => Observation::Unobserved,
                 None | Some(CheckOutcome::Passed) => Observation::Served,
                 Some(CheckOutcome::Failed) => Observation::FailedCheck,
                 Some(CheckOutcome::Unknown) => Observation::Unobserved,

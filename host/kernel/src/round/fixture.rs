@@ -54,6 +54,8 @@ pub(crate) fn profile(number: u32) -> Profile {
         returned_at: None,
         service: None,
         without_service_since: None,
+        list_entry: None,
+        labels: None,
     }
 }
 

@@ -195,10 +195,10 @@ pub fn merge_without(
     for (at, (_, member)) in state.queued().enumerate() {
         let unconfirmed = unconfirmed.get(at).copied().unwrap_or_default();
         let pings = match positions.to_base(at) {
-            Some(position) => Pings::of(&partials, position),
-            None => Pings::default(),
+            Some(position) if !member.is_listed() => Pings::of(&partials, position),
+            Some(_) | None => Pings::default(),
         };
-        let mut facts = pings.facts();
+        let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
         let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
         if silent != 0 && silent & !unconfirmed == 0 {
             facts |= fact::UNCONFIRMED;
@@ -217,7 +217,8 @@ pub fn merge_without(
         return report;
     }
     note_failed_checks(&mut report);
-    let evidence = report.enforced_checks().map(|checks| Evidence::gather(state, checks));
+    let has_failures = report.facts.iter().any(|facts| facts & fact::FAILED_CHECK != 0);
+    let evidence = report.checks.as_deref().filter(|_| has_failures).map(|checks| Evidence::gather(state, checks));
     let round = Circumstances { state, report: &report, base: open.base, grace, evidence, without };
     let mut blames = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
@@ -230,15 +231,21 @@ pub fn merge_without(
             report.set_excuse(at, excuse);
         }
     }
+    // A listed member has no follower that would ask to return from a suspension.
+    for (at, (_, member)) in state.queued().enumerate() {
+        if member.is_listed() && member.asks_to_return(state.meta.settled, report.presence(at)) {
+            report.return_requests.set(at);
+        }
+    }
     report.guard_result = guard::evaluate(&report, state);
     report
 }
 
-/// Marks the members that answered and failed an enforced check. Their silence at another super does not matter.
+/// Marks the members whose failed check counts. Their silence at another super does not matter.
 fn note_failed_checks(report: &mut Report) {
     for at in 0..report.facts.len() {
-        if report.answered.get(at).is_some_and(|seats| *seats != 0)
-            && report.enforced_checks().is_some_and(|checks| checks.outcome(at) == CheckOutcome::Failed)
+        if report.contacts(at).1 != 0
+            && report.deciding_checks(at).is_some_and(|checks| checks.outcome(at) == CheckOutcome::Failed)
             && let Some(facts) = report.facts.get_mut(at)
         {
             *facts = *facts & !fact::UNCONFIRMED | fact::FAILED_CHECK;

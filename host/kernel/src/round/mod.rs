@@ -111,14 +111,17 @@ pub mod fact {
     /// The member was silent, and so were most others that were pinged at the same time. The super may have been cut
     /// off from the network. Policies do not see this fact.
     pub const UNCONFIRMED: u16 = 128;
-    /// The member answered, and its service failed the check while checks were enforced. Policies see this fact only
-    /// if the member is down.
+    /// Its service failed a check that counts, and it has answered or is listed. Policies see this fact only if the member is
+    /// down.
     pub const FAILED_CHECK: u16 = 256;
     /// The service failed, but the failure is excused by a [common cause](crate::checks::common_cause). Policies do not
     /// see this fact.
     pub const COMMON_CAUSE: u16 = 512;
     /// The member answered no super, and one had refused it for a limit or for load. Policies do not see this fact.
     pub const REJECTED: u16 = 1024;
+    /// It is a [listed member](crate::members::list), so only its check counts. That is no observation, and has no name.
+    /// Policies read it from an extra column.
+    pub const LISTED: u16 = 2048;
 
     /// Names of the bits, in order.
     pub const NAMES: [&str; 11] = [

@@ -152,8 +152,11 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                 let untyped = ChangeLogEntry { typed_subject: None, ..row.clone() };
                 // A release that stored only texts never wrote these subjects.
                 let is_new = |subject: &crate::ChangeSubject| {
-                    use crate::ChangeSubject::{PayoutReturn, RequestApproved, RequestOpened, RestoreConfirmed};
-                    matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
+                    use crate::ChangeSubject::{
+                        FirstOwner, Labels, List, Page, PayoutReturn, RequestApproved, RequestOpened, RestoreConfirmed,
+                    };
+                    matches!(subject, List(_) | FirstOwner(_) | Labels(_) | Page(_))
+                        || matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
                 };
                 let subject = row.typed_subject.as_ref().unwrap();
                 assert!(is_new(subject) || untyped.about() == row.typed_subject, "{row:?}");

@@ -5,7 +5,7 @@
 //! 2. **While it lasts**, the member is out of the queue, and every hello is rejected: [`Member::ban`].
 //! 3. **Change.** New settings shorten bans that are longer than they allow. An operator can lift a ban.
 //! 4. **End.** No timer ends a ban. After its last round the member may join again, and then it is on probation:
-//!    [`Member::end_ban`], which [`join`](crate::members::join) calls.
+//!    [`State::end_ban`]. The settlement calls that for a [listed member](crate::members::list), which sends no hello.
 //!
 //! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their
 //! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in
@@ -56,22 +56,6 @@ impl Member {
     pub(crate) fn rounds_absent(&self, settled: RoundId) -> u64 {
         settled.since(self.hot.left_at.max(self.hot.until))
     }
-
-    /// Ends the ban of a member that joins again, and starts `probation` rounds of probation. Returns whether the
-    /// member was banned.
-    pub(crate) fn end_ban(&mut self, probation: u32, level: FeatureLevel) -> bool {
-        if self.hot.standing != Standing::Banned {
-            return false;
-        }
-        self.hot.standing = Standing::Probation;
-        self.hot.probation_left = probation;
-        self.hot.until = RoundId(0);
-        self.profile.reason = "the ban is over".into();
-        if level >= FeatureLevel::ONE {
-            self.hot.strikes = 0;
-        }
-        true
-    }
 }
 
 impl Settings {
@@ -87,6 +71,40 @@ impl Settings {
 }
 
 impl State {
+    /// Ends the ban of a member that enters the queue again, and starts its probation. Does nothing for another member.
+    pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.standing == Standing::Banned) else {
+            return;
+        };
+        let starts_afresh = self.meta.level >= FeatureLevel::ONE;
+        member.hot.standing = Standing::Probation;
+        member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
+        member.hot.until = RoundId(0);
+        member.profile.reason = "the ban is over".into();
+        if starts_afresh {
+            member.hot.strikes = 0;
+        }
+        let number = member.profile.number;
+        fx.store_profile(node, member);
+        fx.store_hot(number);
+        fx.add_move(Move {
+            index: fx.index,
+            node,
+            round: self.meta.settled,
+            now_ms,
+            from: Standing::Banned,
+            to: Standing::Probation,
+            strikes: member.hot.strikes,
+            until: None,
+            reason: member.profile.reason.clone(),
+            by: MoveCause::Host,
+        });
+        // Misses from before the ban must not cause another ban.
+        for saved in [false, true].into_iter().filter(|_| starts_afresh) {
+            self.clear_memory(Slot::Ban, saved, number, fx);
+        }
+    }
+
     /// Shortens bans and suspensions to the longest ban that new settings allow. Bans are counted in rounds, so a ban
     /// that began with rounds of half a second would last for centuries once a round takes an hour.
     pub(crate) fn shorten_bans(&mut self, fx: &mut Effects) {
@@ -105,12 +123,12 @@ impl State {
         let mut banned = 0;
         let mut left = 0;
         for (node, member) in self.members.iter() {
-            if member.hot.queue_state.is_queued() || member.retirement().is_some() || self.check_key(node).is_err() {
+            if member.hot.queue_state.is_queued() || !self.may_return(node, member) {
                 continue;
             }
             if member.hot.standing == Standing::Banned {
                 banned += 1;
-            } else if member.hot.queue_state != QueueState::Entering {
+            } else if member.hot.queue_state != QueueState::Entering && !member.is_listed() {
                 left += 1;
             }
         }

@@ -31,6 +31,7 @@ mod suspect;
 /// The reason of a member that is suspended because the round's limit of bans was reached.
 pub const BAN_DEFERRED: &str = "ban_deferred";
 
+const INSTEAD_OF_BAN: &str = "the policy asks for a ban, which suspends a listed node";
 const PROBATION_OVER: &str = "the probation is over";
 
 impl<'a> Settlement<'a> {
@@ -77,12 +78,27 @@ impl<'a> Settlement<'a> {
             let Some(&rounds) = columns.until.get(at) else { break };
             let Some(&reason) = columns.reasons.get(at) else { break };
             let standing = Standing::from_policy(code);
-            if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
+            if member.is_listed() && stays_suspended(member, standing) {
+                let is_for_ban = standing == Some(Standing::Banned);
+                requests.push(StandingRequest {
+                    standing: Some(Standing::Suspended),
+                    rounds: 0,
+                    reason,
+                    pending: false,
+                    is_for_ban,
+                });
+            } else if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
                 && standing != Some(Standing::Banned)
             {
-                requests.push(StandingRequest { standing: Some(Standing::Banned), rounds, reason, pending: true });
+                requests.push(StandingRequest {
+                    standing: Some(Standing::Banned),
+                    rounds,
+                    reason,
+                    pending: true,
+                    is_for_ban: false,
+                });
             } else {
-                requests.push(StandingRequest { standing, rounds, reason, pending: false });
+                requests.push(StandingRequest { standing, rounds, reason, pending: false, is_for_ban: false });
             }
         }
         requests
@@ -245,6 +261,13 @@ impl<'a> Settlement<'a> {
                 self.record.clamped += u32::from(rounds != requested_rounds);
                 decision(to, round.plus(rounds), reason, by)
             }
+            // The policy's reason may speak of a ban, or of a first miss.
+            (Ruling::Allowed, Standing::Suspended) if member.is_listed() && from == to && requested_rounds == 0 => {
+                StandingDecision { updates_reason: false, ..decision(to, RoundId(0), "", by) }
+            }
+            (Ruling::Allowed, Standing::Suspended) if request.is_for_ban => {
+                decision(to, RoundId(0), INSTEAD_OF_BAN, by)
+            }
             (Ruling::Allowed, Standing::Suspended) if requested_rounds > 0 => {
                 let longest = self.meta.settings.longest_ban_rounds();
                 decision(to, round.plus(requested_rounds.min(longest)), reason, by)
@@ -357,6 +380,15 @@ struct StandingRequest {
     reason: u16,
     /// Whether this is a stored ban, which the policy requested in an earlier round.
     pending: bool,
+    /// Whether this suspension of a listed member replaces a ban.
+    is_for_ban: bool,
+}
+
+/// Whether a listed member is suspended, whatever else the policy requests. A ban would end its checks, so it could not show
+/// its recovery. A policy may forget a member that it bans, so only a pass ends the suspension.
+fn stays_suspended(member: &Member, requested: Option<Standing>) -> bool {
+    let is_still_down = member.hot.standing == Standing::Suspended && member.hot.presence != Presence::Up;
+    requested == Some(Standing::Banned) || is_still_down && requested != Some(Standing::Suspended)
 }
 
 /// The decision about one member, after the guardrails.

@@ -5,11 +5,11 @@ use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::settlement::guardrails;
 use crate::settlement::settle::{Settlement, apply_memory_change};
-use crate::{Effects, FeatureLevel, Points};
+use crate::{Effects, FeatureLevel, Points, RoundId};
 
 impl Settlement<'_> {
-    /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing. In a
-    /// suspect round and after a goodbye, only members that are up are paid.
+    /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing, nor
+    /// does a listed one before it has an owner and has passed. In a suspect round and after a goodbye, only members that are up are paid.
     pub(super) fn pay(&mut self, fx: &mut Effects) {
         let suspect = self.settle.report.guard_result.is_suspect();
         let level = self.meta.level;
@@ -20,6 +20,7 @@ impl Settlement<'_> {
             member.hot.queue_state != QueueState::Outdated
                 && member.retirement().is_none()
                 && !is_away(member)
+                && (!member.is_listed() || member.owner_key().is_some() && member.hot.last_up > RoundId(0))
                 && (!suspect || member.hot.presence == Presence::Up)
         };
         let answer =

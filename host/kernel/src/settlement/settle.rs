@@ -359,7 +359,7 @@ impl<'a> Settlement<'a> {
             if leaves && trusted {
                 hot.leave_after_outage();
             }
-            hot.note_outage(outage, pinged);
+            hot.note_outage(outage.filter(|_| !report.is_listed(at)), pinged);
             match hot.presence {
                 Presence::Up => {
                     up += 1;

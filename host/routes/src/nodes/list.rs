@@ -19,6 +19,7 @@ use serde::Deserialize;
 use store::{Direction, Page, Seek};
 
 use crate::App;
+use crate::nodes::labels::LabelFilters;
 use crate::nodes::observations::Observations;
 use crate::nodes::order::Order;
 use crate::response::ReadResponse;
@@ -37,6 +38,12 @@ list_query! {
         pub owner: Option<OwnerFilter>,
         /// Only nodes with this display name.
         pub name: Option<String>,
+        /// Only nodes with this label, such as `country=DE`. Join several with `;`; all must match. Of values with commas, any
+        /// can match.
+        #[param(value_type = Option<String>)]
+        pub label: Option<LabelFilters>,
+        /// Only the nodes of the list with this name, also the dropped ones.
+        pub list: Option<String>,
         /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
         pub standing: Option<String>,
         /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
@@ -166,11 +173,15 @@ impl NodesQuery {
             Row::Member(member) => (Some(member.hot.standing.name()), member.owner_key()),
             Row::Other(_) => (None, None),
         };
+        let member = if let Row::Member(member) = row { Some(member) } else { None };
+        let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
+            && self.label.as_ref().is_none_or(|wanted| member.is_some_and(|member| wanted.matches(member)))
+            && self.list.as_ref().is_none_or(|wanted| list == Some(wanted))
             && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
             && matches_connection(self.connected)
             && matches_connection(self.open)

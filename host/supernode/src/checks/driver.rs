@@ -156,13 +156,9 @@ impl Driver {
         self.requests.due += due.len();
         let mut checks = Vec::with_capacity(due.len());
         for check in due {
-            match self.streams.read(|all| all.get(&check.node).map(|stream| stream.ip)) {
-                Some(source) => {
-                    let target = self.walk.with(|walk| walk.begin(check.position, source));
-                    checks.extend(target.map(|target| (check, target.endpoint)));
-                }
-                None => self.walk.with(|walk| walk.skip(check.position)),
-            }
+            let source = self.streams.read(|all| all.get(&check.node).map(|stream| stream.ip));
+            let target = self.walk.with(|walk| walk.begin(check.position, source));
+            checks.extend(target.map(|target| (check, target.endpoint)));
         }
         if checks.is_empty() {
             return;

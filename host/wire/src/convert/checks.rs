@@ -1,5 +1,6 @@
 //! A follower's service, and the results of its checks.
 
+use kernel::checks::exchange::Transport;
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES, Service};
 
@@ -15,6 +16,7 @@ const TEXT_BYTES: usize = 256;
 pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
     Ok(Service {
         port: read_port(service.port)?,
+        scheme: service.tls.then_some(Transport::Https),
         path: Printable.check(service.path, 2 * PATH_BYTES, "a service's path that is too long or not printable")?,
         name: Printable.check(
             service.name,
@@ -25,7 +27,7 @@ pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
 }
 
 pub fn write_service(service: Service) -> pb::Service {
-    pb::Service { port: service.port.into(), path: service.path, name: service.name }
+    pb::Service { port: service.port.into(), path: service.path, name: service.name, tls: service.scheme.is_some() }
 }
 
 /// Reads the result of one super's check.

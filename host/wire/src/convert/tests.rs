@@ -49,8 +49,12 @@ fn a_pong() -> impl Strategy<Value = Pong> {
 fn a_hello() -> impl Strategy<Value = Hello> {
     let role = prop_oneof![Just(Role::Follower), Just(Role::Validator), Just(Role::Super), Just(Role::Bootstrap)];
     let texts = ("[ -~]{0,65}", "[ -~]{0,64}", "[ -~]{0,64}", option::of("[ -~]{0,64}"));
-    let service =
-        (any::<u16>(), "[ -~]{0,128}", "[ -~]{0,253}").prop_map(|(port, path, name)| Service { port, path, name });
+    let service = (any::<u16>(), "[ -~]{0,128}", "[ -~]{0,253}").prop_map(|(port, path, name)| Service {
+        port,
+        path,
+        name,
+        scheme: (port % 2 == 0).then_some(kernel::checks::exchange::Transport::Https),
+    });
     (
         role,
         texts,

@@ -55,10 +55,10 @@ impl World {
             for check in checks.walk.tick(now_us) {
                 let process = self.supers[usize::from(id)].process_ref().expect("it runs");
                 let Some((follower, _)) = process.attached.get(&check.node).copied() else {
-                    checks.walk.skip(check.position);
+                    checks.walk.begin(check.position, None);
                     continue;
                 };
-                if let Some(target) = checks.walk.begin(check.position, self.source(follower, id).into()) {
+                if let Some(target) = checks.walk.begin(check.position, Some(self.source(follower, id).into())) {
                     let (host, plan) = (target.endpoint.host, checks.walk.plan());
                     let result = self.check_service(id, follower, &host, plan, checks.open.round);
                     let exchange = Exchange {

@@ -70,6 +70,12 @@ impl Sentence {
             S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
             S::TimeConfirmed => cluster("time", "confirmed the cluster's time".into()),
             S::FeatureLevel => cluster("feature_level", format!("raised the feature level from {from} to {to}")),
+            S::List(name) => nodes("list", format!("synced the list {name}: {to}")),
+            S::FirstOwner(node) => nodes("owner", format!("verified {to} as the owner of {node}")),
+            S::Labels(node) if to.is_empty() => nodes("labels", format!("removed the labels {from} of {node}")),
+            S::Labels(node) => nodes("labels", format!("set the labels of {node} to {to}")),
+            S::Page(name) if to.is_empty() => cluster("page", format!("cleared the {name} of the first page")),
+            S::Page(name) => cluster("page", format!("set the {name} of the first page to: {to}")),
             S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),
             S::Restore => cluster("restore", format!("restored the cluster {from} from a backup, as {to}")),
         }

@@ -96,7 +96,7 @@ async fn read_request(api: &ApiClient, number: u64) -> Result<ChangeRequestDetai
     match api.read(&format!("/v1/change-requests/{number}")).await {
         Err(failure) if failure.has_code(Code::UnknownRequest) => Err(unknown()),
         // An earlier release has only the list.
-        Err(failure) if failure.has_code(Code::NotFound) => {
+        Err(failure) if failure.has_code(Code::UnknownRoute) => {
             let ApproversView { requests, .. } = api.read(ROUTE).await?;
             let request = requests.into_iter().find(|open| open.number == number).ok_or_else(unknown)?;
             Ok(ChangeRequestDetail { request, payout: None })

@@ -11,7 +11,7 @@ fn approve(member: &str, endpoint: &str) -> Operation {
 /// The endpoint or the reason for each member of the queue, if all connect from `source`.
 fn targets(world: &World, source: IpAddr) -> Vec<String> {
     let targets = Targets::of(&world.state, &world.state.queue);
-    let text = |at| match targets.select(at, source) {
+    let text = |at| match targets.select(at, Some(source)) {
         Ok(target) => target.endpoint.to_string(),
         Err(verdict) => HostReason::from_code(verdict.reason).unwrap().name().into(),
     };
@@ -104,7 +104,7 @@ fn a_follower_is_checked_where_it_connects_from_unless_an_operator_approves() {
         targets(&world, LOOPBACK),
         ["127.0.0.1:8003", "127.0.0.1:8001", "mirror.example.org:80/debian", "endpoint_taken"]
     );
-    let refused = world.operate("", approve("B", "mirror.example.org:80")).reply;
+    let refused = world.operate("", approve("B", "mirror.example.org:80/debian")).reply;
     assert_eq!(refused, Err(Rejection::EndpointTaken { node: node("C") }));
     world.operate("", approve("C", "none")).reply.unwrap();
     assert_eq!(targets(&world, LOOPBACK)[2], "no_service");

@@ -27,7 +27,7 @@ fn each_member_is_checked_once_in_time_and_apart_from_its_ping() {
         let (times, order): (Vec<_>, Vec<_>) = (0..8).map(|_| next_check(&mut walk)).unzip();
         assert!(times.iter().all(|at_us| at_us + walk.plan().timeout_us < walk.end_us()));
         assert!(walk.upcoming().next().is_none() && !walk.is_over(times[7]));
-        order.iter().for_each(|position| walk.skip(*position));
+        order.iter().for_each(|position| assert_eq!(walk.begin(*position, None), None));
         assert!(walk.is_over(times[7]));
         order
     };
@@ -53,7 +53,7 @@ fn a_failure_during_a_delay_of_the_super_is_void_and_a_pass_is_not() {
     ] {
         let mut walk = walk(&world, 1);
         let (began_us, position) = next_check(&mut walk);
-        assert!(walk.begin(position, LOOPBACK).unwrap().is_published);
+        assert!(walk.begin(position, Some(LOOPBACK)).unwrap().is_published);
         let now_us = walk.next_due_us() + late_us;
         walk.record(position, CheckResult { verdict, duration_us: (now_us - began_us) as u32 });
         assert_eq!(walk.finish(now_us, |_| true).columns.get(0).unwrap().verdict, expected);
@@ -69,7 +69,7 @@ fn a_timeout_is_void_if_many_short_delays_of_the_super_used_up_the_time() {
     {
         let mut walk = walk(&world, 1);
         let ((began_us, position), timeout_us) = (next_check(&mut walk), walk.plan().timeout_us);
-        walk.begin(position, LOOPBACK).unwrap();
+        walk.begin(position, Some(LOOPBACK)).unwrap();
         let (mut now_us, mut ticks) = (began_us, 0);
         while now_us < began_us + timeout_us {
             now_us = walk.next_due_us() + if ticks < delays { timeout_us / divisor } else { 0 };

@@ -9,7 +9,9 @@ use minicbor::{Decode, Encode};
 use super::Super;
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
+use crate::members::list::sync::ListChange;
 use crate::operator::names::OperatorRole;
+use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::records::validators::Validator;
@@ -397,6 +399,29 @@ pub enum Operation {
     /// is never proposed. From feature level 6 on.
     #[n(105)]
     Recover(#[n(0)] Box<Recovery>),
+    /// Adds, changes and drops members of a list. From feature level 7 on.
+    #[n(108)]
+    ChangeList(#[n(0)] Box<ListChange>),
+    /// Gives a listed member its first owner. From feature level 7 on.
+    #[n(109)]
+    VerifyOwner {
+        #[n(0)]
+        node: NodeId,
+        #[n(1)]
+        owner: NodeId,
+    },
+    /// Sets labels of a member. From feature level 7 on.
+    #[n(110)]
+    SetLabels {
+        #[n(0)]
+        node: NodeId,
+        /// Keys with their values. An empty value removes the label.
+        #[n(1)]
+        labels: Vec<(String, String)>,
+    },
+    /// Changes the texts of the first page. From feature level 7 on.
+    #[n(111)]
+    SetPage(#[n(0)] Box<PageChange>),
 }
 
 /// One line of a compensation.

@@ -165,6 +165,17 @@ pub enum ChangeSubject {
     Restore,
     #[n(230)]
     RestoreConfirmed,
+    /// A sync changed the list with this name.
+    #[n(32)]
+    List(#[n(0)] String),
+    /// A listed member got its first owner.
+    #[n(33)]
+    FirstOwner(#[n(0)] NodeId),
+    #[n(34)]
+    Labels(#[n(0)] NodeId),
+    /// The text of the first page with this name.
+    #[n(35)]
+    Page(#[n(0)] String),
 }
 
 /// What happened to a policy of a slot.
@@ -231,6 +242,10 @@ impl fmt::Display for ChangeSubject {
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),
+            Self::List(name) => write!(f, "list {name}"),
+            Self::FirstOwner(node) => write!(f, "owner of {node}"),
+            Self::Labels(node) => write!(f, "labels of {node}"),
+            Self::Page(name) => write!(f, "page {name}"),
             Self::RestoreConfirmed => f.write_str("restore confirmed"),
             Self::Restore => f.write_str("cluster restored from a backup"),
         }

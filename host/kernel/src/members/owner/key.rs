@@ -221,6 +221,7 @@ impl State {
     pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
         let Some(mut member) = self.members.remove(&old) else { return };
         let (time_ms, number) = (self.meta.stamp_ms, member.profile.number);
+        member.profile.leave_list();
         let owner = member.profile.owner.get_or_insert_default();
         let former = owner.former_keys.get_or_insert_default();
         former.drain(..(former.len() + 1).saturating_sub(FORMER_KEYS));

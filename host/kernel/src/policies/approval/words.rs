@@ -60,6 +60,8 @@ impl State {
             self.describe_terms(None, terms, &format!("Invite {}", pluralize(uses, "follower", "followers"))).map(Some)
         } else if let Operation::Admit { node, terms } = operation {
             self.describe_terms(Some(node), terms, &format!("Admit the key {node}")).map(Some)
+        } else if let Operation::VerifyOwner { node, owner } = operation {
+            self.describe_first_owner(node, owner)
         } else {
             Ok(Some(Words::new(format!("Apply the operation with the digest {}", content_digest(operation)), [])))
         }
@@ -126,6 +128,15 @@ impl State {
         let keys: Vec<&str> = changed.iter().map(|((key, _), _)| *key).collect();
         let values = changed.iter().map(|((key, from), (_, to))| format!("{key} from {from} to {to}"));
         Ok((!keys.is_empty()).then(|| Words::new(format!("Set {}", keys.join(", ")), values)))
+    }
+
+    fn describe_first_owner(&self, node: &NodeId, owner: &NodeId) -> Result<Option<Words>, Rejection> {
+        let endpoint = self.members.get(node).and_then(|member| member.profile.approved_endpoint());
+        let Some(endpoint) = endpoint.filter(|_| self.check_first_owner(node, owner) == Ok(true)) else {
+            return self.check_first_owner(node, owner).map(|_| None);
+        };
+        let details = [format!("it serves {endpoint}"), "the owner chooses where the pay goes".to_string()];
+        Ok(Some(Words::new(format!("Give the listed node {node} the owner {owner}"), details)))
     }
 
     fn describe_terms(&self, node: Option<&NodeId>, terms: &Terms, what: &str) -> Result<Words, Rejection> {

@@ -9,7 +9,7 @@ use crate::round::{Presence, Report, rtt_us};
 
 /// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
 /// other column is rejected at admission.
-pub const EXTRA: [(&str, &str); 8] = [
+pub const EXTRA: [(&str, &str); 9] = [
     ("observer.N.presence", "presence that the super on seat N observed: 0 down, 1 up, 2 unknown"),
     ("observer.N.rtt-us", "lowest round trip that the super on seat N measured, µs; 0 = none"),
     ("check.result", "merged result of the checks: 0 failed, 1 passed, 2 unknown"),
@@ -18,12 +18,14 @@ pub const EXTRA: [(&str, &str); 8] = [
     ("check.us", "duration of the check with that value, µs; 0 = none"),
     ("observer.N.check-result", "result of the check by the super on seat N: 0 failed, 1 passed, 2 unknown"),
     ("observer.N.check-value", "value of the check by the super on seat N; 0 = none"),
+    ("member.listed", "1 for a listed member, which has no follower and so neither a round trip nor data; else 0"),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extra {
     Presence(Seat),
     RttUs(Seat),
+    Listed,
     /// A part of one super's check, or without a seat of the merged result.
     Check(Option<Seat>, CheckPart),
 }
@@ -38,6 +40,9 @@ enum CheckPart {
 
 impl Extra {
     fn parse(name: &str) -> Option<Self> {
+        if name == "member.listed" {
+            return Some(Self::Listed);
+        }
         if let Some(part) = name.strip_prefix("check.") {
             let part = match part {
                 "result" => CheckPart::Outcome,
@@ -66,9 +71,10 @@ impl Extra {
     fn value(self, report: &Report, at: usize) -> Option<i64> {
         match self {
             Self::Presence(seat) => {
-                let has = |column: &[u8]| column.get(at).is_some_and(|seats| seat.is_in(*seats));
-                has(&report.pinged).then(|| observed_presence(report, seat, at, has(&report.answered)).code().into())
+                let (pinged, answered) = report.contacts(at);
+                seat.is_in(pinged).then(|| observed_presence(report, seat, at, seat.is_in(answered)).code().into())
             }
+            Self::Listed => Some(report.is_listed(at).into()),
             Self::RttUs(seat) => {
                 let seat = report.seats.iter().find(|row| row.seat == seat)?;
                 seat.rtt.get(at).map(|code| rtt_us(*code).into())
@@ -96,7 +102,7 @@ impl Extra {
 /// The presence as one super observed it. Enforced checks count here too, or policies that score each observer would
 /// ignore the service.
 fn observed_presence(report: &Report, seat: Seat, at: usize, has_answered: bool) -> Presence {
-    match report.enforced_checks() {
+    match report.deciding_checks(at) {
         _ if !has_answered => Presence::Down,
         Some(checks) if checks.excused.get(at) => Presence::Unknown,
         Some(checks) => checks.result_of(seat, at).unwrap_or_default().verdict.outcome.into(),
@@ -113,7 +119,7 @@ pub fn is_extra(name: &str) -> bool {
 pub(super) fn extra_column(name: &str, report: &Report) -> Vec<i64> {
     // Admission rejects all other names.
     let Some(extra) = Extra::parse(name) else { return alloc::vec![0; report.len()] };
-    let suspect = report.guard_result.is_suspect();
+    let suspect = report.guard_result.is_suspect() && extra != Extra::Listed;
     let visible = |at: usize| extra.value(report, at).filter(|_| !suspect || report.presence(at) == Presence::Up);
     (0..report.len()).map(|at| visible(at).unwrap_or_else(|| extra.missing())).collect()
 }

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::report::{Difference, Subject};
 use crate::base::format::{format_utc, pluralize};
 use crate::checks::service::ServiceData;
-use crate::members::admission::KeyStatus;
+use crate::members::admission::{AdmissionError, KeyStatus};
 use crate::members::owner::OwnerData;
 use crate::members::{Hot, Member, Profile};
 use crate::points::ledger::Wallet;
@@ -121,6 +121,7 @@ impl Comparison<'_> {
             approvers,
             change_requests,
             key_replacements,
+            page,
             // These are compared through `latest_settings`.
             settings: _,
             settings_next: _,
@@ -190,6 +191,9 @@ impl Comparison<'_> {
         for (old, new) in key_replacements.iter().flatten().filter(|(old, new)| now.next_key(old) != Some(*new)) {
             self.lose(Subject::KeyReplacements, old, format!("by {new}"));
         }
+        if *page != now.meta.page {
+            self.lose(Subject::Settings, "the texts of the first page", "");
+        }
         for SettingChange { key, value } in now.settings_changed_in(later) {
             self.lose(Subject::Settings, format!("{key} = {value}"), "");
         }
@@ -203,6 +207,8 @@ impl Comparison<'_> {
             class,
             owner,
             service,
+            list_entry,
+            labels,
             // The node sends these with its next hello.
             name: _,
             version: _,
@@ -227,6 +233,12 @@ impl Comparison<'_> {
         } = &*then.profile;
         if *class != now.profile.class {
             self.lose(Subject::Classes, node, format!("class {class}"));
+        }
+        if *list_entry != now.profile.list_entry {
+            self.lose(Subject::Lists, node, "sync its list again");
+        }
+        if *labels != now.profile.labels {
+            self.lose(Subject::Labels, node, labels.clone().unwrap_or_default().to_string());
         }
         self.compare_service(node, now, service.as_deref().cloned().unwrap_or_default());
         self.compare_requests(node, now, owner.as_deref().cloned().unwrap_or_default());
@@ -291,6 +303,7 @@ impl Comparison<'_> {
             listing: _,
             withdrawn: _,
             damping: _,
+            resolved: _,
             has_passed: _,
             legacy_failure: _,
             relapses: _,
@@ -368,8 +381,8 @@ impl Comparison<'_> {
             _ if is_refused_alike => {}
             Some(KeyStatus::Expelled { .. }) => self.lose(Subject::Expulsions, key, ""),
             Some(KeyStatus::Replaced { by, .. }) => self.lose(Subject::KeyReplacements, key, format!("by {by}")),
-            Some(KeyStatus::Admitted(_)) | None if self.later.members.contains_key(key) => {
-                self.lose(Subject::Admissions, key, "it was a member again");
+            Some(KeyStatus::Admitted(_)) | None if self.now.check_key(key) == Err(AdmissionError::Expelled) => {
+                self.lose(Subject::Admissions, key, "its expulsion was taken back");
             }
             Some(KeyStatus::Admitted(_)) | None => {}
         }

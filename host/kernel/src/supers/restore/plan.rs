@@ -7,14 +7,16 @@
 //! earned points than it had there. So no point is paid or claimed a second time.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::recovery::{ClaimAgain, Recovery};
 use super::report::RestoreReport;
-use crate::base::limits::RETURNED_ROWS;
+use crate::base::limits::{LIST_CHANGE_ROWS, RETURNED_ROWS};
 use crate::members::Member;
+use crate::members::list::rows::ListRow;
+use crate::members::list::sync::ListChange;
 use crate::members::owner::Retirement;
 use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
@@ -56,7 +58,7 @@ impl State {
         let mut run = |state: &mut Self, steps: Vec<Recovery>| {
             steps.into_iter().try_for_each(|step| apply(state, Operation::Recover(Box::new(step))))
         };
-        let before_payouts: [Phase; 4] = [changed_keys, new_members, changed_owners, changed_rules];
+        let before_payouts: [Phase; 5] = [changed_keys, changed_lists, new_members, changed_owners, changed_rules];
         let after_payouts: [Phase; 6] = [claims, changed_members, removals, deductions, changed_wallets, losses];
         run(self, Vec::from([Recovery::Begin(later.meta.stamp_ms, Vec::new())]))?;
         for phase in before_payouts {
@@ -141,6 +143,43 @@ fn changed_keys(now: &State, later: &State) -> Vec<Recovery> {
     steps
 }
 
+/// Dropped rows come first, because another list may have their servers now. A row that came and went is added and dropped.
+fn changed_lists(now: &State, later: &State) -> Vec<Recovery> {
+    #[derive(Default)]
+    struct Changes {
+        came_and_went: Vec<ListRow>,
+        dropped: Vec<NodeId>,
+        rows: Vec<ListRow>,
+    }
+    let mut lists = BTreeMap::<&str, Changes>::new();
+    for (node, then) in later.members.iter() {
+        let (Some(entry), Some(row), member) = (then.list_entry(), then.list_row(), now.members.get(node)) else {
+            continue;
+        };
+        let changes = lists.entry(&entry.list).or_default();
+        let has_row = member.and_then(Member::list_row).as_ref() == Some(&row);
+        let is_dropped = member.is_none_or(Member::is_dropped);
+        if entry.is_dropped && !(has_row && is_dropped) {
+            changes.came_and_went.extend((!has_row).then_some(row));
+            changes.dropped.push(*node);
+        } else if !entry.is_dropped && (!has_row || is_dropped) {
+            changes.rows.push(row);
+        }
+    }
+    let step = |list: &str, dropped: &[NodeId], rows: &[ListRow]| {
+        Recovery::List(ListChange { list: list.into(), dropped: dropped.into(), rows: rows.into() })
+    };
+    let mut steps = Vec::new();
+    for (list, changes) in &lists {
+        steps.extend(changes.came_and_went.chunks(LIST_CHANGE_ROWS).map(|rows| step(list, &[], rows)));
+        steps.extend(changes.dropped.chunks(LIST_CHANGE_ROWS).map(|nodes| step(list, nodes, &[])));
+    }
+    for (list, changes) in &lists {
+        steps.extend(changes.rows.chunks(LIST_CHANGE_ROWS).map(|rows| step(list, &[], rows)));
+    }
+    steps
+}
+
 fn new_members(now: &State, later: &State) -> Vec<Recovery> {
     let step = |(node, member): (&NodeId, &Member)| {
         let profile = &member.profile;
@@ -158,7 +197,12 @@ fn new_members(now: &State, later: &State) -> Vec<Recovery> {
         };
         Recovery::Member(join, member.former_keys().into())
     };
-    later.members.iter().filter(|(node, _)| !now.members.contains_key(node)).map(step).collect()
+    later
+        .members
+        .iter()
+        .filter(|(node, member)| !now.members.contains_key(node) && !member.is_listed())
+        .map(step)
+        .collect()
 }
 
 fn changed_owners(now: &State, later: &State) -> Vec<Recovery> {
@@ -197,6 +241,9 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
         }
         if member.profile.class != then.profile.class {
             steps.push(Recovery::Class(node, then.profile.class));
+        }
+        if member.profile.labels != then.profile.labels {
+            steps.push(Recovery::Labels(node, then.profile.labels.clone()));
         }
         if member.profile.approved_endpoint() != then.profile.approved_endpoint() {
             steps.push(Recovery::Endpoint(node, then.profile.approved_endpoint().cloned()));

@@ -15,6 +15,8 @@ use super::report::{Difference, Finding, Subject};
 use crate::base::format::{format_utc, pluralize};
 use crate::checks::service::Endpoint;
 use crate::members::admission::{FormerMember, KeyStatus};
+use crate::members::labels::Labels;
+use crate::members::list::sync::ListChange;
 use crate::members::owner::key::OwnerKey;
 use crate::members::owner::maintenance::Window;
 use crate::members::owner::{OwnerChange, OwnerData, Retirement};
@@ -82,6 +84,11 @@ pub enum Recovery {
     /// Differences that remain after all other steps.
     #[n(19)]
     Lost(#[n(0)] Vec<Difference>),
+    #[n(20)]
+    List(#[n(0)] ListChange),
+    /// All labels that operators have set.
+    #[n(21)]
+    Labels(#[n(0)] NodeId, #[n(1)] Option<Labels>),
 }
 
 /// The claims of a member since the backup, as one.
@@ -136,6 +143,14 @@ impl Recovery {
             Self::Ban(node, rounds, _) => {
                 Difference::applied(Subject::Bans, node, format!("banned for {}", pluralize(rounds, "round", "rounds")))
             }
+            Self::List(ListChange { list, dropped, rows }) => {
+                Difference::applied(Subject::Lists, list, pluralize(&(dropped.len() + rows.len()), "row", "rows"))
+            }
+            Self::Labels(node, labels) => Difference::applied(
+                Subject::Labels,
+                node,
+                labels.as_ref().map_or_else(|| "none".into(), |it| format!("{it}")),
+            ),
             Self::Lift(node) => Difference::applied(Subject::Bans, node, "lifted"),
         })
     }
@@ -211,6 +226,12 @@ impl State {
             Recovery::Ban(node, rounds, reason) => {
                 let rounds = self.meta.settings.ban_rounds(*rounds);
                 return self.ban_node(*node, rounds, Decision { reason, ..decision }, fx).is_ok();
+            }
+            Recovery::List(change) => return self.change_list(change, decision, fx).is_ok(),
+            Recovery::Labels(node, labels) => {
+                let Some(member) = self.members.get_mut(node) else { return false };
+                member.profile.labels.clone_from(labels);
+                fx.store_profile(*node, member);
             }
             Recovery::Lift(node) => return self.lift_nodes(&[*node], decision, fx).is_ok(),
         }

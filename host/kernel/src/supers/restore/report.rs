@@ -69,6 +69,10 @@ crate::named_enum! {
         Maintenance = "maintenance",
         #[n(19)]
         Endpoints = "endpoints",
+        #[n(29)]
+        Lists = "lists",
+        #[n(30)]
+        Labels = "labels",
         #[n(20)]
         Classes = "classes",
         /// Bans and suspensions that began or ended.

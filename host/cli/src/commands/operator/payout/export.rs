@@ -15,7 +15,7 @@ use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
 use serde::Serialize;
 
 use self::files::Written;
-use self::prices::{Prices, add_payout, has_points};
+use self::prices::{Prices, has_points};
 use super::merkle::MerkleFile;
 use super::sheet::{Table, lines_of, safe_files};
 use super::{known_pairs, payout_name, rows};
@@ -147,7 +147,7 @@ impl Export {
         let prices = self.prices(&payouts)?;
         let mut sheet = Sheet::new(prices.decimals);
         let mut add = |rows: &rows::Rows, price: Option<&Price>| {
-            add_payout(&mut sheet, &rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
+            sheet.add(&rows.all, price, |position| rows.returned.contains(&position)).map_err(too_large)
         };
         for (earlier, price) in payouts.iter().zip(&prices.each) {
             if earlier.number < payout.number && has_points(earlier) {

@@ -2,8 +2,7 @@
 
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
-use kernel::points::amounts::{AmountError, Basis, Decimals, Due, Price, Sheet};
-use kernel::points::payout::PayoutRow;
+use kernel::points::amounts::{Basis, Decimals, Price};
 
 use super::Export;
 
@@ -84,35 +83,6 @@ impl Export {
         budgets.push(self.budget.as_deref());
         Ok(budgets)
     }
-}
-
-/// Adds a payout to a sheet. Its amounts are rounded with its own decimals, as owners see them, and then converted.
-pub fn add_payout(
-    sheet: &mut Sheet,
-    rows: &[PayoutRow],
-    price: Option<&Price>,
-    is_returned: impl Fn(usize) -> bool,
-) -> Result<(), AmountError> {
-    let Some(own) = price.map(|price| price.decimals).filter(|own| *own != sheet.decimals) else {
-        return sheet.add(rows, price, is_returned);
-    };
-    let mut part = Sheet::new(own);
-    part.add(rows, price, is_returned)?;
-    // An empty payout clears the figures of the previous one.
-    sheet.add(&[], None, |_| false)?;
-    let (from, to) = (own.token(), sheet.decimals.token());
-    for (address, added) in part.lines {
-        let Due { points, amount } = added.last;
-        let amount = if to > from { amount.checked_mul(to / from) } else { Some(amount / (from / to)) };
-        let amount = amount.ok_or(AmountError::TooLarge)?;
-        let line = sheet.lines.entry(address).or_default();
-        line.nodes = added.nodes;
-        for sum in [&mut line.last, &mut line.cumulative, &mut sheet.last, &mut sheet.cumulative] {
-            let sums = sum.points.checked_add(points).zip(sum.amount.checked_add(amount));
-            (sum.points, sum.amount) = sums.ok_or(AmountError::TooLarge)?;
-        }
-    }
-    Ok(())
 }
 
 fn stored_price(terms: &PayoutTerms) -> Option<Price> {

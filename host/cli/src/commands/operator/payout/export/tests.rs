@@ -65,7 +65,7 @@ fn a_payout_with_other_decimals_is_rounded_as_it_was_paid_and_then_converted() {
     let mut sheet = Sheet::new(Decimals::new(2));
     for (rate, decimals, last, cumulative) in [("0.5", 0, 100, 100), ("0.5", 2, 150, 250), ("0.111", 6, 33, 283)] {
         let price = Price::new(Basis::Rate, rate, Decimals::new(decimals)).unwrap();
-        add_payout(&mut sheet, &rows, Some(&price), |_| false).unwrap();
+        sheet.add(&rows, Some(&price), |_| false).unwrap();
         let line = sheet.lines[&address];
         assert_eq!((line.nodes, line.last.amount, line.cumulative.amount), (1, last, cumulative));
         assert_eq!((sheet.last, sheet.cumulative), (line.last, line.cumulative));

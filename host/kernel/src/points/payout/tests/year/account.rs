@@ -34,6 +34,8 @@ pub(super) struct Account {
     /// The points that are neither claimed nor paid, oldest first.
     pub unpaid: Vec<Lot>,
     pub claimed: i64,
+    /// The points that claims have taken since the last restore.
+    pub claimed_lots: Vec<Lot>,
     /// By the name of the payout, in the order of the names.
     pub payments: BTreeMap<String, Payment>,
 }
@@ -74,11 +76,21 @@ impl Account {
         taken
     }
 
+    pub fn claim(&mut self, points: i64) {
+        let lots = self.take_oldest(points);
+        self.claimed += points;
+        self.claimed_lots.extend(lots);
+    }
+
     pub fn take_back(&mut self, payout: &str, rate: &'static str) {
         let payment = self.payments.get_mut(payout).unwrap();
         payment.is_returned = true;
         self.unpaid.extend(payment.lots.iter().map(|lot| Lot { rate: Some(rate), ..*lot }));
+        // Claims count as having taken the oldest points, also of those that come back later.
+        let claimed = sum(&self.claimed_lots);
+        self.unpaid.append(&mut self.claimed_lots);
         self.unpaid.sort_by_key(|lot| lot.time_ms);
+        self.claimed_lots = self.take_oldest(claimed);
     }
 
     pub fn paid(&self) -> i64 {

@@ -1,0 +1,245 @@
+//! Lists of members without a follower, and labels, as JSON.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use kernel::State;
+use kernel::members::Member;
+use kernel::members::list::rows::{InputRow, Skip};
+use kernel::members::list::sync::{RowEffect, SyncPlan};
+use kernel::round::facts::Condition;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::non_empty;
+
+/// The lists of a network.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Lists {
+    /// In order of name. A list exists while the cluster knows one of its members.
+    pub lists: Vec<ListView>,
+}
+
+/// One list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ListView {
+    /// Its name.
+    pub name: String,
+    /// Number of members on it.
+    pub members: u64,
+    /// Number of those that served in the last round.
+    pub up: u64,
+    /// Number of those that have an owner.
+    pub claimed: u64,
+    /// Number of further members whose rows have left it, and that are not forgotten yet.
+    pub dropped: u64,
+}
+
+impl Lists {
+    /// Counts the members of each list.
+    pub fn of(state: &State) -> Self {
+        let mut lists = BTreeMap::<&str, ListView>::new();
+        for member in state.members.values() {
+            let Some(entry) = member.list_entry() else { continue };
+            let list = lists.entry(&entry.list).or_default();
+            if entry.is_dropped {
+                list.dropped += 1;
+            } else {
+                list.members += 1;
+                list.up += u64::from(state.facts_of(member).condition == Condition::Up);
+                list.claimed += u64::from(!member.is_unclaimed());
+            }
+        }
+        Self { lists: lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect() }
+    }
+}
+
+/// The row of a listed member. Such a member runs no follower: supers only check its endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ListMembership {
+    /// The name of the list.
+    pub name: String,
+    /// The id of the row.
+    pub id: String,
+    /// Whether the row has left the list.
+    pub dropped: bool,
+}
+
+impl ListMembership {
+    /// `None` unless the member is listed.
+    pub fn of(member: &Member) -> Option<Self> {
+        let entry = member.list_entry()?;
+        Some(Self { name: entry.list.clone(), id: entry.id.clone(), dropped: entry.is_dropped })
+    }
+}
+
+/// The labels of a member, by key.
+pub fn labels_of(member: &Member) -> BTreeMap<String, String> {
+    member.labels().into_iter().map(|(key, value)| (key.into(), value.into())).collect()
+}
+
+/// All rows of a list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SyncListBody {
+    /// The rows. One that cannot be used is skipped, and counted in the answer.
+    pub rows: Vec<ListRowBody>,
+    /// Only return what would change.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// Accept that the list becomes empty, or loses more than a fifth of its members.
+    #[serde(default)]
+    pub allow_shrink: bool,
+    /// The `preview_digest` of a dry run. The request is refused with `changed` if it would make other changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview_digest: Option<String>,
+    /// The reason for the change log.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// One row of a list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ListRowBody {
+    /// Such as `https://mirror.example.org/debian` or `ntp://time.example.org`.
+    pub url: String,
+    /// Identifies the member within the list, so that it keeps its history under a new URL. The default is host and path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// At most 8, such as `{"country": "DE"}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+}
+
+impl From<ListRowBody> for InputRow {
+    fn from(ListRowBody { url, id, labels }: ListRowBody) -> Self {
+        Self { url, id, labels: labels.into_iter().collect() }
+    }
+}
+
+impl From<InputRow> for ListRowBody {
+    fn from(InputRow { url, id, labels }: InputRow) -> Self {
+        Self { url, id, labels: labels.into_iter().collect() }
+    }
+}
+
+/// What a sync has changed, or would change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ListSynced {
+    /// The name of the list.
+    pub list: String,
+    /// Whether this is only a preview.
+    pub dry_run: bool,
+    /// Number of members on the list afterwards.
+    pub members: u64,
+    /// Number of new members.
+    pub added: u64,
+    /// Number of dropped members whose rows are back.
+    pub returned: u64,
+    /// Number of members with another URL or other labels.
+    pub changed: u64,
+    /// Number of members whose rows are gone.
+    pub dropped: u64,
+    /// Number of rows that equal their members.
+    pub unchanged: u64,
+    /// Each member that changes.
+    pub changes: Vec<ListChange>,
+    /// The rows that change nothing, by reason.
+    pub skipped: Vec<SkippedRows>,
+    /// What an operator should know first.
+    pub warnings: Vec<String>,
+    /// Is the same for two syncs with the same changes.
+    pub preview_digest: String,
+}
+
+/// A member that a sync changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ListChange {
+    /// `added`, `returned`, `changed` or `dropped`.
+    pub kind: Cow<'static, str>,
+    /// The member's key.
+    pub node: String,
+    /// Its display name; null if it has none.
+    pub name: Option<String>,
+    /// The URL of its row.
+    pub url: String,
+}
+
+/// The rows that a sync skips for one reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SkippedRows {
+    /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `expelled` or `retired`.
+    pub reason: Cow<'static, str>,
+    /// The reason in words.
+    pub text: String,
+    /// Number of rows.
+    pub count: u64,
+    /// Their positions in `rows` of the request, from 0.
+    pub rows: Vec<u64>,
+}
+
+impl SkippedRows {
+    /// Groups rows by their reasons.
+    pub fn all_of(skipped: &[(usize, Skip)]) -> Vec<Self> {
+        let mut groups = BTreeMap::<Skip, Vec<u64>>::new();
+        skipped.iter().for_each(|(at, skip)| groups.entry(*skip).or_default().push(*at as u64));
+        let view = |(skip, rows): (Skip, Vec<u64>)| Self {
+            reason: skip.code().into(),
+            text: skip.to_string(),
+            count: rows.len() as u64,
+            rows,
+        };
+        groups.into_iter().map(view).collect()
+    }
+}
+
+impl ListSynced {
+    /// Describes a plan as a dry run without warnings.
+    pub fn of(plan: &SyncPlan) -> Self {
+        let count = |effect| plan.count(effect) as u64;
+        let changes = plan.changes.iter().map(|(effect, node, row)| ListChange {
+            kind: effect.name().into(),
+            node: node.to_string(),
+            name: non_empty(&row.name()),
+            url: row.endpoint.to_string(),
+        });
+        Self {
+            list: plan.list.clone(),
+            dry_run: true,
+            members: plan.members_after as u64,
+            added: count(RowEffect::Added),
+            returned: count(RowEffect::Returned),
+            changed: count(RowEffect::Changed),
+            dropped: count(RowEffect::Dropped),
+            unchanged: plan.unchanged as u64,
+            changes: changes.collect(),
+            skipped: SkippedRows::all_of(&plan.skipped),
+            warnings: Vec::new(),
+            preview_digest: plan.digest().to_string(),
+        }
+    }
+}
+
+/// The first owner of a listed member.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FirstOwnerBody {
+    /// The public key that the member's server has at `/.well-known/pingward-owner`, 64 hex digits.
+    pub owner: String,
+    /// The reason for the change log.
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// A change of a member's labels.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LabelsBody {
+    /// The labels to set; null removes one. Other labels stay. A member has at most 8 besides those of its list.
+    pub labels: BTreeMap<String, Option<String>>,
+    /// The reason for the change log.
+    #[serde(default)]
+    pub reason: String,
+}

@@ -1,0 +1,204 @@
+//! Labels: short pairs that describe a member, such as `country=DE`. They filter the pool and lists of nodes.
+//!
+//! Only `weight` has a meaning, for load balancers. No rule of a round reads a label.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
+
+use minicbor::{Decode, Encode};
+
+use super::Member;
+use crate::base::plain;
+use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, NodeId, Rejection, Reply, State};
+
+/// Most labels that a member gets from its list, and most that operators give it.
+pub const LABELS: usize = 8;
+pub const KEY_CHARS: usize = 32;
+/// Enough for an anycast server in some forty countries.
+pub const VALUE_CHARS: usize = 128;
+/// The key of the label that load balancers read.
+pub const WEIGHT: &str = "weight";
+pub const MAX_WEIGHT: u32 = 1_000_000;
+
+/// Pairs of key and value, in ascending order of key. No value is empty.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+#[cbor(transparent)]
+pub struct Labels(#[n(0)] Vec<(String, String)>);
+
+/// Why labels are invalid. The texts say how to write them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LabelError {
+    TooMany,
+    Key,
+    Value,
+    Weight,
+    /// A filter lacks its `=`.
+    Pair,
+}
+
+impl fmt::Display for LabelError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TooMany => write!(f, "a node has at most {LABELS} labels"),
+            Self::Key => write!(f, "a label's key begins with a letter, and has at most {KEY_CHARS} of a-z, 0-9 and _"),
+            Self::Value => write!(f, "a label's value is one line of at most {VALUE_CHARS} characters"),
+            Self::Weight => write!(f, "the label `{WEIGHT}` is a whole number from 1 to {MAX_WEIGHT}"),
+            Self::Pair => f.write_str("write a label as KEY=VALUE, such as country=DE"),
+        }
+    }
+}
+
+impl core::error::Error for LabelError {}
+
+/// Checks the key of a label.
+pub fn check_key(key: &str) -> Result<(), LabelError> {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
+    let is_valid =
+        key.len() <= KEY_CHARS && key.starts_with(|c: char| c.is_ascii_lowercase()) && key.bytes().all(is_allowed);
+    if is_valid { Ok(()) } else { Err(LabelError::Key) }
+}
+
+fn parse_weight(value: &str) -> Option<u32> {
+    value.parse().ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight))
+}
+
+impl Labels {
+    /// Trims the values, and leaves out the empty ones. Of two pairs with one key, the later one applies.
+    pub fn new<K: Into<String>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self, LabelError> {
+        let all: BTreeMap<String, String> =
+            pairs.into_iter().map(|(key, value)| (key.into(), value.as_ref().trim().into())).collect();
+        all.keys().try_for_each(|key| check_key(key))?;
+        let labels = Self(all.into_iter().filter(|(_, value)| !value.is_empty()).collect());
+        if labels.0.len() > LABELS {
+            return Err(LabelError::TooMany);
+        }
+        for (key, value) in labels.iter() {
+            plain::check_chars(value, VALUE_CHARS).map_err(|_| LabelError::Value)?;
+            if key == WEIGHT && parse_weight(value).is_none() {
+                return Err(LabelError::Weight);
+            }
+        }
+        Ok(labels)
+    }
+
+    /// Whether [`Labels::new`] could have made these. Another node may have sent them.
+    pub(crate) fn is_valid(&self) -> bool {
+        Self::new(self.iter()).as_ref() == Ok(self)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn get(&self, wanted: &str) -> Option<&str> {
+        self.iter().find(|(key, _)| *key == wanted).map(|(_, value)| value)
+    }
+
+    /// These labels, and as many of the others as there is room for.
+    pub(super) fn filled_from(&self, others: &Self) -> Self {
+        let further = others.0.iter().filter(|(key, _)| self.get(key).is_none());
+        let mut pairs: Vec<_> = self.0.iter().chain(further).take(LABELS).cloned().collect();
+        pairs.sort();
+        Self(pairs)
+    }
+}
+
+/// Such as `country=DE, weight=5`.
+impl fmt::Display for Labels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// Selects the members with a label. A value with commas is a list, of which any item can match.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LabelFilter {
+    pub key: String,
+    pub value: String,
+}
+
+impl FromStr for LabelFilter {
+    type Err = LabelError;
+
+    fn from_str(text: &str) -> Result<Self, LabelError> {
+        let (key, value) = text.split_once('=').ok_or(LabelError::Pair)?;
+        let (key, value) = (key.trim().to_ascii_lowercase(), value.trim());
+        check_key(&key)?;
+        if value.is_empty() {
+            return Err(LabelError::Pair);
+        }
+        plain::check_chars(value, VALUE_CHARS).map_err(|_| LabelError::Value)?;
+        Ok(Self { key, value: value.into() })
+    }
+}
+
+impl fmt::Display for LabelFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.key, self.value)
+    }
+}
+
+impl LabelFilter {
+    pub fn matches(&self, member: &Member) -> bool {
+        member.label(&self.key).is_some_and(|value| self.matches_value(value))
+    }
+
+    /// Whether the filter selects a label with its key and this value. Capitals make no difference.
+    pub fn matches_value(&self, value: &str) -> bool {
+        let items = |text: &str| text.split(',').map(|item| item.trim().to_lowercase()).collect::<Vec<_>>();
+        let wanted = items(&self.value);
+        items(value).iter().any(|item| wanted.contains(item))
+    }
+}
+
+impl Member {
+    /// Its labels. Those that an operator has set override those of its list.
+    pub fn labels(&self) -> BTreeMap<&str, &str> {
+        let of_list = self.list_entry().map(|entry| &entry.labels);
+        of_list.into_iter().chain(&self.profile.labels).flat_map(Labels::iter).collect()
+    }
+
+    pub fn label(&self, key: &str) -> Option<&str> {
+        let own = self.profile.labels.as_ref().and_then(|labels| labels.get(key));
+        own.or_else(|| self.list_entry()?.labels.get(key))
+    }
+
+    /// The share of traffic that it asks for, relative to other members.
+    pub fn weight(&self) -> Option<u32> {
+        parse_weight(self.label(WEIGHT)?)
+    }
+}
+
+impl State {
+    /// Sets labels of a member. An empty value removes the label, so that the one of the member's list applies again.
+    pub(crate) fn set_labels(
+        &mut self,
+        node: NodeId,
+        changes: &[(String, String)],
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let no_member = self.no_member(&node);
+        let member = self.members.get_mut(&node).ok_or(no_member)?;
+        let before = member.profile.labels.clone().unwrap_or_default();
+        let changes = changes.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let after = Labels::new(before.iter().chain(changes));
+        let after = after.map_err(|error| Rejection::Malformed { what: format!("the labels: {error}") })?;
+        if after == before {
+            return Ok(Reply::Changed { count: 0 });
+        }
+        decision.log_change(ChangeSubject::Labels(node), before.to_string(), after.to_string(), fx);
+        member.profile.labels = Some(after).filter(|labels| !labels.is_empty());
+        fx.store_profile(node, member);
+        Ok(Reply::Changed { count: 1 })
+    }
+}

@@ -1,0 +1,168 @@
+//! Turns the rows of a file into the members that it names. This needs no state, so a list can be tried without a cluster.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::is_member_name;
+use crate::base::plain;
+use crate::checks::exchange::Transport;
+use crate::checks::service::{Endpoint, Host, NAME_BYTES, PATH_BYTES, ServiceError};
+use crate::members::labels::{LabelError, Labels};
+
+/// Longest id of a row. The default one is a host, a port and a path.
+pub const ID_CHARS: usize = NAME_BYTES + ":65535".len() + PATH_BYTES;
+
+/// A row as it is in the file.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct InputRow {
+    pub url: String,
+    /// `None` = the [place](Endpoint::place) of the URL.
+    pub id: Option<String>,
+    pub labels: Vec<(String, String)>,
+}
+
+/// A valid row.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ListRow {
+    #[n(0)]
+    pub id: String,
+    #[n(1)]
+    pub endpoint: Endpoint,
+    #[n(2)]
+    pub labels: Labels,
+}
+
+/// Why a row changes no member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Skip {
+    Url(ServiceError),
+    Id,
+    Label(LabelError),
+    /// Another row has the same host and path, over TLS.
+    HasTlsTwin,
+    RepeatedUrl,
+    RepeatedId,
+    // The following reasons depend on the cluster.
+    EndpointTaken,
+    ClaimedElsewhere,
+    MovesClaimed,
+    TakenOver,
+    Expelled,
+    Retired,
+}
+
+impl Skip {
+    /// The name in the API.
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::Url(ServiceError::Scheme) => "other_scheme",
+            Self::Url(_) => "bad_url",
+            Self::Id => "bad_id",
+            Self::Label(_) => "bad_label",
+            Self::HasTlsTwin => "has_tls_twin",
+            Self::RepeatedUrl => "repeated_url",
+            Self::RepeatedId => "repeated_id",
+            Self::EndpointTaken => "endpoint_taken",
+            Self::ClaimedElsewhere => "claimed_elsewhere",
+            Self::MovesClaimed => "moves_claimed",
+            Self::TakenOver => "taken_over",
+            Self::Expelled => "expelled",
+            Self::Retired => "retired",
+        }
+    }
+}
+
+impl fmt::Display for Skip {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Url(error) => error.fmt(f),
+            Self::Id => write!(f, "an id is one line of at most {ID_CHARS} characters"),
+            Self::Label(error) => error.fmt(f),
+            Self::HasTlsTwin => f.write_str("the list has the same host and path over HTTPS, which is used instead"),
+            Self::RepeatedUrl => f.write_str("an earlier row has the same host and path"),
+            Self::RepeatedId => f.write_str("another row has the same id"),
+            Self::EndpointTaken => f.write_str("a node outside of this list has the same host, port and path"),
+            Self::ClaimedElsewhere => f.write_str("an owner has claimed this host and path under another id or list"),
+            Self::MovesClaimed => {
+                f.write_str("an owner has claimed this id, so it keeps its host and path; give the new URL a new id")
+            }
+            Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
+            Self::Expelled => f.write_str("an operator has expelled this node"),
+            Self::Retired => f.write_str("its owner has retired this node"),
+        }
+    }
+}
+
+/// The rows of a file, each with its position in the input.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Prepared {
+    /// In the order of the input. No two have the same id, or the same place.
+    pub rows: Vec<(usize, ListRow)>,
+    pub skipped: Vec<(usize, Skip)>,
+}
+
+impl ListRow {
+    fn read(InputRow { url, id, labels }: &InputRow) -> Result<Self, Skip> {
+        let endpoint = Endpoint::parse_url(url.trim(), "").map_err(Skip::Url)?;
+        let id = id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map_or_else(|| endpoint.place(), Into::into);
+        let labels = Labels::new(labels.iter().map(|(key, value)| (key.as_str(), value))).map_err(Skip::Label)?;
+        let row = Self { id, endpoint, labels };
+        if row.is_valid() { Ok(row) } else { Err(Skip::Id) }
+    }
+
+    /// Checks a row that another node may have sent.
+    pub(super) fn is_valid(&self) -> bool {
+        !self.id.is_empty()
+            && plain::check_chars(&self.id, ID_CHARS).is_ok()
+            && self.endpoint.check().is_ok()
+            && self.labels.is_valid()
+    }
+
+    /// The name of its member: the id if that is a name, and otherwise the host.
+    pub fn name(&self) -> String {
+        let host = match &self.endpoint.host {
+            _ if is_member_name(&self.id) => return self.id.clone(),
+            Host::Name(name) => name.clone(),
+            Host::Ip(ip) => core::net::IpAddr::from(*ip).to_string().replace(':', "-"),
+        };
+        if is_member_name(&host) { host } else { String::new() }
+    }
+
+    fn uses_tls(&self) -> bool {
+        matches!(self.endpoint.service.scheme, Some(Transport::Https | Transport::Tls))
+    }
+}
+
+/// Reads the rows of a list. Of several with one place or id, the first one over TLS applies, or else the first one.
+pub fn prepare(input: &[InputRow]) -> Prepared {
+    let (mut valid, mut prepared) = (Vec::with_capacity(input.len()), Prepared::default());
+    for (at, row) in input.iter().enumerate() {
+        match ListRow::read(row) {
+            Ok(row) => valid.push((at, row)),
+            Err(skip) => prepared.skipped.push((at, skip)),
+        }
+    }
+    valid.sort_by_key(|(_, row)| !row.uses_tls());
+    // For the place of each accepted row, whether that row uses TLS.
+    let (mut places, mut ids) = (BTreeMap::new(), BTreeSet::new());
+    for (at, row) in valid {
+        let place = row.endpoint.place();
+        match places.get(&place) {
+            Some(true) if !row.uses_tls() => prepared.skipped.push((at, Skip::HasTlsTwin)),
+            Some(_) => prepared.skipped.push((at, Skip::RepeatedUrl)),
+            None if ids.contains(&row.id) => prepared.skipped.push((at, Skip::RepeatedId)),
+            None => {
+                places.insert(place, row.uses_tls());
+                ids.insert(row.id.clone());
+                prepared.rows.push((at, row));
+            }
+        }
+    }
+    prepared.rows.sort_by_key(|(at, _)| *at);
+    prepared.skipped.sort_unstable();
+    prepared
+}

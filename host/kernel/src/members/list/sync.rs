@@ -1,0 +1,312 @@
+//! Makes the members of a list equal to its rows.
+//!
+//! A super [plans](State::plan_sync) with the whole list, and proposes only the difference, in [parts](ListChange) that fit a log
+//! entry. `apply` tests each row again. If a part is lost, the same sync completes the change.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::rows::{ListRow, Prepared, Skip};
+use super::{ListEntry, key_of, placeholder_ip};
+use crate::base::limits::LIST_CHANGE_ROWS;
+use crate::checks::service::EndpointKey;
+use crate::members::admission::AdmissionError;
+use crate::members::{Absence, Member, QueueState};
+use crate::operator::operate::Decision;
+use crate::points::receipts::content_digest;
+use crate::{ChangeSubject, Digest, Effects, Join, NodeId, ProtocolVersion, Rejection, Reply, State, is_name};
+
+/// A sync that drops more than the list's members divided by this is probably a mistake.
+const SHRINK_DIVISOR: usize = 5;
+
+/// See [`Operation::ChangeList`](crate::Operation::ChangeList).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ListChange {
+    #[n(0)]
+    pub list: String,
+    /// The members whose rows have left the list.
+    #[n(1)]
+    pub dropped: Vec<NodeId>,
+    /// The rows that are new, back or changed.
+    #[n(2)]
+    pub rows: Vec<ListRow>,
+}
+
+crate::named_enum! {
+    /// What a sync does to a member.
+    pub enum RowEffect {
+        Added = "added",
+        /// Its row was dropped, and is back.
+        Returned = "returned",
+        /// It gets another URL or other labels.
+        Changed = "changed",
+        Unchanged = "unchanged",
+        Dropped = "dropped",
+    }
+}
+
+/// What a sync would do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SyncPlan {
+    pub list: String,
+    /// The number of members on the list before and after.
+    pub members_before: usize,
+    pub members_after: usize,
+    /// The members that change, each with its row. A dropped one has its last row.
+    pub changes: Vec<(RowEffect, NodeId, ListRow)>,
+    pub unchanged: usize,
+    /// By position in the input, ascending.
+    pub skipped: Vec<(usize, Skip)>,
+}
+
+impl SyncPlan {
+    pub fn count(&self, effect: RowEffect) -> usize {
+        self.changes.iter().filter(|(own, ..)| *own == effect).count()
+    }
+
+    /// Whether the list becomes empty or much shorter, as it would by a file that was cut off.
+    pub fn shrinks(&self) -> bool {
+        let lost = self.members_before.saturating_sub(self.members_after);
+        let dropped = self.count(RowEffect::Dropped);
+        // One of four members is an ordinary change, although it is a large share.
+        lost > 0 && self.members_after == 0 || dropped > 1 && dropped * SHRINK_DIVISOR > self.members_before
+    }
+
+    /// The changes to propose, in order. Dropped members come first, because they make room in the queue.
+    pub fn parts(&self) -> Vec<ListChange> {
+        let mut changes: Vec<_> = self.changes.iter().collect();
+        changes.sort_by_key(|(effect, ..)| *effect != RowEffect::Dropped);
+        let part = |changes: &[&(RowEffect, NodeId, ListRow)]| {
+            let (dropped, others): (Vec<_>, Vec<_>) =
+                changes.iter().copied().partition(|it| it.0 == RowEffect::Dropped);
+            ListChange {
+                list: self.list.clone(),
+                dropped: dropped.into_iter().map(|(_, node, _)| *node).collect(),
+                rows: others.into_iter().map(|(.., row)| row.clone()).collect(),
+            }
+        };
+        changes.chunks(LIST_CHANGE_ROWS).map(part).collect()
+    }
+
+    /// Is the same for two plans with the same changes.
+    pub fn digest(&self) -> Digest {
+        content_digest(&self.parts())
+    }
+}
+
+/// The members with which a row of one list can conflict.
+struct Neighbours<'a> {
+    state: &'a State,
+    list: &'a str,
+    /// The list's own members by id, also the dropped ones.
+    own: BTreeMap<&'a str, (NodeId, &'a Member)>,
+    /// The approved endpoints outside of the list.
+    taken: BTreeSet<EndpointKey<'a>>,
+    /// The claimed members of all lists, by the place of their endpoints.
+    claimed: BTreeMap<String, NodeId>,
+}
+
+impl<'a> Neighbours<'a> {
+    fn of(state: &'a State, list: &'a str) -> Result<Self, Rejection> {
+        if !is_name(list) {
+            return Err(Rejection::Malformed {
+                what: "the list's name: use 1 to 32 characters of a-z, 0-9 and -".into(),
+            });
+        }
+        let mut all = Self { state, list, own: BTreeMap::new(), taken: BTreeSet::new(), claimed: BTreeMap::new() };
+        for (node, member) in state.members.iter() {
+            let Some(endpoint) = member.profile.approved_endpoint() else { continue };
+            if member.is_listed() && !member.is_unclaimed() {
+                all.claimed.insert(endpoint.place(), *node);
+            }
+            if let Some(entry) = member.list_entry().filter(|entry| entry.list == list) {
+                all.own.insert(&entry.id, (*node, member));
+            } else if !member.is_dropped() {
+                all.taken.insert(endpoint.key());
+            }
+        }
+        Ok(all)
+    }
+
+    fn effect_of(&self, row: &ListRow) -> Result<(RowEffect, NodeId), Skip> {
+        let known = self.own.get(row.id.as_str()).copied();
+        let node = known.map_or_else(|| key_of(self.list, &row.id), |(node, _)| node);
+        match self.state.check_key(&node) {
+            Err(AdmissionError::Replaced(_)) => return Err(Skip::TakenOver),
+            Err(_) => return Err(Skip::Expelled),
+            Ok(()) if self.state.is_retired(&node) => return Err(Skip::Retired),
+            // Only a faulty super can have let this key join.
+            Ok(()) if known.is_none() && !self.state.is_free_key(&node) => return Err(Skip::TakenOver),
+            Ok(()) => {}
+        }
+        let (place, member) = (row.endpoint.place(), known.map(|(_, member)| member));
+        let is_claimed_here = self.claimed.get(&place).map(|holder| *holder == node);
+        if member.is_some_and(|member| !member.is_unclaimed()) && is_claimed_here != Some(true) {
+            return Err(Skip::MovesClaimed);
+        }
+        if is_claimed_here == Some(false) {
+            return Err(Skip::ClaimedElsewhere);
+        }
+        if self.taken.contains(&row.endpoint.key()) {
+            return Err(Skip::EndpointTaken);
+        }
+        let effect = match member {
+            None => RowEffect::Added,
+            Some(member) if member.is_dropped() => RowEffect::Returned,
+            Some(member) if member.list_row().as_ref() == Some(row) => RowEffect::Unchanged,
+            Some(_) => RowEffect::Changed,
+        };
+        Ok((effect, node))
+    }
+}
+
+impl Member {
+    /// The row from which a listed member was last synced.
+    pub fn list_row(&self) -> Option<ListRow> {
+        let (entry, endpoint) = (self.list_entry()?, self.profile.approved_endpoint()?);
+        Some(ListRow { id: entry.id.clone(), endpoint: endpoint.clone(), labels: entry.labels.clone() })
+    }
+}
+
+impl State {
+    /// What a sync of a list with these rows would do. A member whose row is skipped for a reason of the cluster stays as it is.
+    pub fn plan_sync(&self, list: &str, prepared: Prepared) -> Result<SyncPlan, Rejection> {
+        let neighbours = Neighbours::of(self, list)?;
+        let members_before = neighbours.own.values().filter(|(_, member)| !member.is_dropped()).count();
+        let (mut changes, mut skipped, mut unchanged) = (Vec::new(), prepared.skipped, 0);
+        let ids: BTreeSet<&str> = prepared.rows.iter().map(|(_, row)| row.id.as_str()).collect();
+        let missing = neighbours.own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
+        changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
+        for (at, row) in prepared.rows {
+            match neighbours.effect_of(&row) {
+                Ok((RowEffect::Unchanged, _)) => unchanged += 1,
+                Ok((effect, node)) => changes.push((effect, node, row)),
+                Err(skip) => skipped.push((at, skip)),
+            }
+        }
+        skipped.sort_unstable();
+        let mut plan = SyncPlan { list: list.into(), members_before, members_after: 0, changes, unchanged, skipped };
+        let entering = plan.count(RowEffect::Added) + plan.count(RowEffect::Returned);
+        plan.members_after = members_before + entering - plan.count(RowEffect::Dropped);
+        self.check_list_capacity(&plan.changes)?;
+        Ok(plan)
+    }
+
+    fn check_list_capacity<T>(&self, changes: &[(RowEffect, NodeId, T)]) -> Result<(), Rejection> {
+        let count = |wanted| changes.iter().filter(|(effect, ..)| *effect == wanted).count() as u64;
+        let (added, settings) = (count(RowEffect::Added), &self.meta.settings);
+        let entering = added + count(RowEffect::Returned);
+        // A banned member of a list returns without a hello, so it keeps its place.
+        let has_place = |member: &&Member| {
+            member.is_on_list() || matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
+        };
+        let places = (self.members.values().filter(has_place).count() as u64 + entering)
+            .saturating_sub(count(RowEffect::Dropped));
+        let rows = self.members.len() as u64 + added;
+        let what = if entering > 0 && places > settings.members {
+            format!("the queue: this list needs {places} members, and `guardrails.members` is {}", settings.members)
+        } else if added > 0 && rows > settings.known_members() {
+            format!("the table of members: this list needs {rows} rows, and there are {}", settings.known_members())
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::Full { what })
+    }
+
+    /// Applies one part of a sync. A row that no longer fits is left out. Returns the number of members that changed.
+    pub(crate) fn change_list(
+        &mut self,
+        change: &ListChange,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let ListChange { list, dropped, rows } = change;
+        let ids: BTreeSet<&str> = rows.iter().map(|row| row.id.as_str()).collect();
+        if dropped.len() + rows.len() > LIST_CHANGE_ROWS
+            || ids.len() < rows.len()
+            || !rows.iter().all(ListRow::is_valid)
+        {
+            return Err(Rejection::Malformed { what: "the rows of the list".into() });
+        }
+        let neighbours = Neighbours::of(self, list)?;
+        let is_on_list = |node: &&NodeId| {
+            let entry = self.members.get(node).and_then(Member::list_entry);
+            entry.is_some_and(|entry| entry.list == *list && !entry.is_dropped)
+        };
+        let dropped: BTreeSet<&NodeId> = dropped.iter().filter(is_on_list).collect();
+        let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, *node, None)).collect();
+        let effects = rows
+            .iter()
+            .filter_map(|row| neighbours.effect_of(row).ok().map(|(effect, node)| (effect, node, Some(row))));
+        changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
+        self.check_list_capacity(&changes)?;
+        for (_, node, row) in &changes {
+            match row {
+                Some(row) => self.put_row(list, *node, row, fx),
+                None => self.drop_row(*node, fx),
+            }
+        }
+        let counts =
+            RowEffect::ALL.map(|wanted| (changes.iter().filter(|(effect, ..)| *effect == wanted).count(), wanted));
+        let counts: Vec<_> =
+            counts.iter().filter(|(count, _)| *count > 0).map(|(count, effect)| format!("{count} {effect}")).collect();
+        if !changes.is_empty() {
+            decision.log_change(ChangeSubject::List(list.clone()), String::new(), counts.join(", "), fx);
+        }
+        Ok(Reply::Changed { count: changes.len() as u64 })
+    }
+
+    /// The member enters the queue with the next settlement.
+    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, fx: &mut Effects) {
+        let settled = self.meta.settled;
+        if !self.members.contains_key(&node) {
+            self.add_listed_member(node, fx);
+        }
+        let Some(member) = self.members.get_mut(&node) else { return };
+        let entry = ListEntry { list: list.into(), id: row.id.clone(), is_dropped: false, labels: row.labels.clone() };
+        // The row is back before its removal took effect.
+        if member.is_dropped() && member.hot.queue_state == QueueState::Leaving {
+            member.hot.queue_state = QueueState::Queued;
+        }
+        member.profile.list_entry = Some(Box::new(entry));
+        member.profile.name = row.name();
+        member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
+        fx.store_profile(node, member);
+        fx.store_hot(member.profile.number);
+    }
+
+    fn add_listed_member(&mut self, node: NodeId, fx: &mut Effects) {
+        let join = Join {
+            node,
+            name: String::new(),
+            version: ProtocolVersion::OURS,
+            software: String::new(),
+            ip: placeholder_ip(&node),
+            port: 0,
+            rest: None,
+            now_ms: self.meta.stamp_ms,
+            service: None,
+            invitation: None,
+        };
+        let group = self.update_network_group(&join);
+        self.add_member(&join, group, join.now_ms);
+        self.restore_owner(node, fx);
+        if let Some(member) = self.members.get_mut(&node) {
+            member.hot.left_at = self.meta.settled;
+        }
+    }
+
+    fn drop_row(&mut self, node: NodeId, fx: &mut Effects) {
+        self.dequeue(node, fx);
+        let Some(member) = self.members.get_mut(&node) else { return };
+        member.profile.list_entry.iter_mut().for_each(|entry| entry.is_dropped = true);
+        // A member that a restore has taken out of the queue would otherwise keep its place in the pool.
+        member.hot.absence = Absence::NONE;
+        fx.store_profile(node, member);
+    }
+}

@@ -1,0 +1,34 @@
+//! The texts of the network's first page.
+
+use api::problem::Problem;
+use api::view::{PageBody, PageView};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::Operation;
+use rest::input::{JsonBody, QueryParams, ReadQuery};
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::apply_change;
+use crate::response::{ChangeResponse, ReadResponse};
+
+/// Returns the title, the text and the notice that the first page shows to visitors.
+#[utoipa::path(get, path = "/v1/page", tag = "read", params(ReadQuery), responses((status = 200, body = PageView)))]
+pub async fn page(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<PageView>, Problem> {
+    app.read(app.await_freshness(query.level()).await?, PageView::of).await
+}
+
+/// Changes the texts of the first page. They are plain text, and apply at once.
+#[utoipa::path(put, path = "/v1/page", tag = "operator", request_body = PageBody, responses((status = 200, body = PageView)))]
+pub async fn set_page(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<PageBody>,
+) -> Result<ChangeResponse<PageView>, Problem> {
+    let (change, reason) = body.into_change();
+    apply_change(&app, by, reason, Operation::SetPage(Box::new(change))).await?;
+    Ok(ChangeResponse(StatusCode::OK, app.read_changed(PageView::of).await?))
+}
