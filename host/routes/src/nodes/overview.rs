@@ -1,0 +1,152 @@
+//! The nodes on the first page. Every visitor reads this, so the answer stays small in a network of any size.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::problem::Problem;
+use api::view::{Cause, Conditions, non_empty};
+use axum::extract::State;
+use kernel::members::Member;
+use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::{NodeId, State as Cluster};
+use rest::access::Caller;
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::nodes::observations::Observations;
+use crate::response::ReadResponse;
+
+const MAX_NODES: usize = 20;
+/// Enough for all countries.
+const MAX_GROUPS: usize = 300;
+
+/// The members of the network in the last settled round. Retired, expelled and dropped ones are left out.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PageNodes {
+    /// Up to 20 members whose condition is neither `up` nor `unobserved`. Those that served most recently come first.
+    pub not_up: Vec<NodeNotUp>,
+    /// Number of all such members.
+    pub not_up_total: u64,
+    /// The key of the label by which the page groups members; null if it has none.
+    pub group_by: Option<String>,
+    /// Up to 300 values of that label, first those with a member that is not up. A member whose label is a list counts
+    /// for each of its items.
+    pub groups: Vec<NodeGroup>,
+    /// Number of all groups.
+    pub groups_total: u64,
+}
+
+/// A member that does not serve.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeNotUp {
+    /// Its public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// `down`, `doubtful`, `maintenance` or `out`.
+    pub condition: Cow<'static, str>,
+    /// What the supers saw, as in the list of nodes.
+    pub observation: Cow<'static, str>,
+    /// Whether it has a ban that is not over.
+    pub banned: bool,
+    /// What failed, as it follows the node's name; null if nothing did, as in a ban by an operator.
+    pub cause: Option<String>,
+    /// When it last served, ms since 1970; null if it never did.
+    pub last_served_ms: Option<u64>,
+    /// The value of its label `group_by`; null if it has none.
+    pub group: Option<String>,
+}
+
+/// The members with one value of a label.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeGroup {
+    /// The value; null for the members without the label.
+    pub value: Option<String>,
+    /// The members by their condition.
+    pub conditions: Conditions,
+}
+
+/// Returns the members that do not serve, with the causes, and counts the members by the page's label.
+#[utoipa::path(get, path = "/v1/page/nodes", tag = "read", params(ReadQuery), responses((status = 200, body = PageNodes)))]
+pub async fn page_nodes(
+    State(app): State<App>,
+    caller: Caller,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<PageNodes>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let observations = Observations::read(&app, caller)?;
+    let finish = move |tally: Tally, state: &Cluster| tally.into_view(&observations, state);
+    app.fold_members(freshness, Tally::default(), Tally::add, finish).await
+}
+
+/// The members that were counted so far.
+#[derive(Debug, Default)]
+struct Tally {
+    /// The first members that are not up, by the time when they last served and by name.
+    not_up: BTreeSet<(Reverse<Option<u64>>, String, NodeId)>,
+    not_up_total: u64,
+    /// By the value in lower case, because filters ignore capitals too. Each group has the first spelling that was seen.
+    groups: BTreeMap<Option<String>, (Option<String>, ConditionCounts)>,
+}
+
+fn group_key(state: &Cluster) -> Option<&str> {
+    state.meta.page.as_ref().map(|page| page.group_by.as_str()).filter(|key| !key.is_empty())
+}
+
+impl Tally {
+    fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
+        if !state.may_return(node, member) {
+            return;
+        }
+        let condition = state.facts_of(member).condition;
+        if !matches!(condition, Condition::Up | Condition::Unobserved) {
+            self.not_up_total += 1;
+            self.not_up.insert((Reverse(state.last_served_ms(member)), member.profile.name.clone(), *node));
+            if self.not_up.len() > MAX_NODES {
+                self.not_up.pop_last();
+            }
+        }
+        let Some(key) = group_key(state) else { return };
+        let items = member.label(key).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty());
+        let mut values: BTreeMap<_, _> = items.map(|item| (Some(item.to_lowercase()), Some(item))).collect();
+        if values.is_empty() {
+            values.insert(None, None);
+        }
+        for (value, spelling) in values {
+            let new_group = || (spelling.map(str::to_owned), ConditionCounts::default());
+            let (_, counts) = self.groups.entry(value).or_insert_with(new_group);
+            counts.add(condition, 1);
+        }
+    }
+
+    fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
+        let describe = |node: &NodeId| {
+            let member = state.members.get(node)?;
+            let (facts, checks) = (state.facts_of(member), observations.with_service(node, state).checks);
+            Some(NodeNotUp {
+                node: node.to_string(),
+                name: non_empty(&member.profile.name),
+                condition: facts.condition.name().into(),
+                observation: facts.observation.name().into(),
+                banned: member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
+                cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
+                last_served_ms: state.last_served_ms(member),
+                group: group_key(state).and_then(|key| member.label(key)).map(str::to_owned),
+            })
+        };
+        let mut groups: Vec<_> = self.groups.into_values().collect();
+        groups.sort_by_key(|(value, counts)| (counts.up + counts.unobserved == counts.total(), value.is_none()));
+        let groups_total = groups.len() as u64;
+        let view = |(value, counts): (_, ConditionCounts)| NodeGroup { value, conditions: counts.into() };
+        PageNodes {
+            not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
+            not_up_total: self.not_up_total,
+            group_by: group_key(state).map(str::to_owned),
+            groups: groups.into_iter().take(MAX_GROUPS).map(view).collect(),
+            groups_total,
+        }
+    }
+}
