@@ -78,8 +78,9 @@ pub static ALL: [Builtin; 20] = [
 ];
 
 /// The names and digests of the components that earlier releases had in place of those in [`ALL`].
-const REPLACED: [(&str, &str); 2] = [
+const REPLACED: [(&str, &str); 3] = [
     ("check-http", "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4"),
+    ("check-http", "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07"),
     ("check-ntp", "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86"),
 ];
 

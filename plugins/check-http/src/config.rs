@@ -21,6 +21,7 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     let headers = headers(config)?;
     let number = source(config)?;
     let max_age = max_age(config)?;
+    let time_after = config.optional_string("time_after")?;
     let files = files(config)?;
     let chain_id = config.integer("chain_id", 0, 1..=(1 << 53) - 1)? as i64;
 
@@ -71,7 +72,17 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
             "the path, `headers` and `body` make a request of {bytes} bytes; the limit is {REQUEST_BYTES}"
         ));
     }
-    let number = number.or(max_age.map(|_| Source::Body));
+    let number = match (time_after, number) {
+        (None, number) => number.or(max_age.map(|_| Source::Body)),
+        (Some(_), _) if max_age.is_none() => return Err("`time_after` needs `max_age`, such as \"6h\"".into()),
+        (Some(marker), _) if marker.is_empty() => {
+            return Err("`time_after` is empty; it must be the text before the time, such as \"Synced:\"".into());
+        }
+        (Some(marker), None | Some(Source::Body)) => Some(Source::After(marker)),
+        (Some(_), Some(_)) => {
+            return Err("`time_after` and a JSON pointer in `number` both say where the time is: remove one".into());
+        }
+    };
     Ok(Http { tls, statuses, request, contains: contains.unwrap_or_default(), number, max_age, files })
 }
 

@@ -11,6 +11,7 @@
 //! | `contains` | none | text that the first 64 KiB of the page must contain |
 //! | `number` | none | where the page has a number, which becomes the value: `body`, or a JSON pointer |
 //! | `max_age` | none | the number, by default the body, is a time of at most this age; the age becomes the value |
+//! | `time_after` | none | for `max_age`: text in the first 64 KiB of the page that the time follows |
 //! | `chain_id` | none | asks a JSON-RPC node for its chain, which must be this one; its height becomes the value |
 //! | `files` | none | instead of a page: table of paths with the SHA-256 of their first 64 KiB |
 //!
@@ -20,11 +21,14 @@
 mod chain;
 mod config;
 mod number;
+mod search;
 mod time;
 
 use pingward_sdk::check::{Check, Limit, REPLY_BYTES, Reply, Request, Seed, Transport, Verdict, excerpt};
 use pingward_sdk::{About, Config, Policy, Reasons, reasons};
 use sha2::{Digest, Sha256};
+
+use crate::search::Page;
 
 /// How far a time may lie in the future, because the origin's clock differs from the super's. Without a bound, a time
 /// far ahead would never become stale.
@@ -34,7 +38,7 @@ const MAX_AHEAD: Limit = Limit { us: 300_000_000 };
 const CLOCK_ERROR_S: i64 = 86_400;
 /// How much of a body the host reads if it must be a single number.
 const NUMBER_BYTES: u32 = 256;
-/// How much of a body is searched for a time.
+/// How much of a body is searched for a time, unless the config says where it is.
 const TIME_BYTES: u32 = 4_096;
 
 /// The check with its config.
@@ -56,6 +60,8 @@ pub struct Http {
 enum Source {
     Body,
     Pointer(String),
+    /// A time that follows this text.
+    After(String),
     /// The height of a node that must follow the chain with this ID.
     Chain(i64),
 }
@@ -129,12 +135,15 @@ impl Http {
         let what = if self.max_age.is_some() { "a time" } else { "a number" };
         match &self.number {
             Some(Source::Pointer(pointer)) => format!("the body is not JSON with {what} at {}", excerpt(pointer)),
+            Some(Source::After(marker)) => {
+                format!("the first 64 KiB of the body have no time after \"{}\"", excerpt(marker))
+            }
             Some(Source::Chain(_)) => "the body lacks the results of eth_blockNumber and eth_chainId; allow both, \
                                        and batches of requests"
                 .into(),
             Some(Source::Body) if self.max_age.is_some() => {
-                "the body has no time: it must begin with a Unix time or a date in UTC or with an offset, or be a \
-                 repomd.xml or a Release file"
+                "the first 4 KiB of the body have no time in UTC or with an offset; if it follows other text, set \
+                 `time_after`"
                     .into()
             }
             Some(Source::Body) | None => "the body is not a number".into(),
@@ -144,7 +153,7 @@ impl Http {
     fn other_chain_text(&self) -> String {
         match self.number {
             Some(Source::Chain(id)) => format!("follows another chain: its chain ID is {{number}}, and must be {id}"),
-            Some(Source::Body | Source::Pointer(_)) | None => "follows another chain".into(),
+            Some(Source::Body | Source::Pointer(_) | Source::After(_)) | None => "follows another chain".into(),
         }
     }
 
@@ -152,7 +161,7 @@ impl Http {
     fn reply_bytes(&self) -> u32 {
         match self.number {
             _ if !self.contains.is_empty() || !self.files.is_empty() => REPLY_BYTES,
-            Some(Source::Pointer(_) | Source::Chain(_)) => REPLY_BYTES,
+            Some(Source::Pointer(_) | Source::After(_) | Source::Chain(_)) => REPLY_BYTES,
             Some(Source::Body) if self.max_age.is_some() => TIME_BYTES,
             Some(Source::Body) => NUMBER_BYTES,
             None => 0,
@@ -170,26 +179,28 @@ impl Http {
         }
         let judge_text = |text| match self.max_age {
             None => Some(Verdict::passed(Why::Number).value(number::integer(number::unquote(text))?)),
-            Some(limit) => Some(judge_age(time::find(number::unquote(text))?, reply, limit)),
+            Some(limit) => {
+                Some(judge_age(Page { bytes: str::as_bytes(text), is_cut: false }.find_time()?, reply, limit))
+            }
         };
         let verdict = match &self.number {
             None => return status,
-            Some(Source::Body) if self.max_age.is_some() => judge_text(leading_text(reply)),
+            Some(Source::Body) if self.max_age.is_some() => self.judge_time(reply, TIME_BYTES, |page| page.find_time()),
+            Some(Source::After(marker)) => self.judge_time(reply, REPLY_BYTES, |page| page.time_after(marker)),
             Some(Source::Body) => reply.text().filter(|_| !reply.truncated).and_then(judge_text),
             Some(Source::Pointer(pointer)) => reply.json(pointer).and_then(judge_text),
             Some(Source::Chain(id)) => chain::judge(reply, *id),
         };
         verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(Why::NoNumber)))
     }
-}
 
-/// The text with which a body begins, without a word that the end of reading may have cut.
-fn leading_text(reply: &Reply) -> &str {
-    let read = reply.body.get(..TIME_BYTES as usize).unwrap_or(&reply.body);
-    let text = read.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let is_cut = reply.truncated || read.len() < reply.body.len();
-    let text = text.trim_end_matches(|letter: char| is_cut && letter.is_ascii_alphanumeric());
-    text.trim_start_matches('\u{feff}').trim_ascii()
+    /// Judges the time that `find` returns for the first bytes of the body.
+    fn judge_time(&self, reply: &Reply, bytes: u32, find: impl Fn(Page<'_>) -> Option<i64>) -> Option<Verdict> {
+        let read = reply.body.get(..bytes as usize).unwrap_or(&reply.body);
+        let is_cut = reply.truncated || read.len() < reply.body.len();
+        let time = find(Page { bytes: read, is_cut })?;
+        Some(judge_age(time, reply, self.max_age?))
+    }
 }
 
 fn judge_age(time: i64, reply: &Reply, limit: Limit) -> Verdict {

@@ -1,9 +1,11 @@
-use pingward_sdk::check::Outcome::{Failed, Passed, Unknown};
+use pingward_sdk::check::Outcome::{self, Failed, Passed, Unknown};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
+
+mod mirrors;
 
 /// The time at which the replies of the tests were requested.
 const NOW: i64 = 1_767_225_600;
@@ -126,9 +128,9 @@ fn dates_follow_the_calendar() {
         ("2024-03-01T00:00:00Z", 1_709_251_200),
         ("2100-03-01T00:00:00Z", 4_107_542_400),
     ] {
-        assert_eq!(time::find(date), Some(seconds), "{date}");
+        assert_eq!(time::leading(date), Some(seconds), "{date}");
     }
-    assert_eq!(time::find("2100-02-29T00:00:00Z"), None);
+    assert_eq!(time::leading("2100-02-29T00:00:00Z"), None);
 }
 
 #[test]
@@ -223,6 +225,9 @@ fn a_bad_config_is_refused_with_its_key() {
         (r#"{"body":"x","method":"GET"}"#, "`body` needs the `method` \"POST\""),
         (r#"{"max_age":1,"method":"HEAD"}"#, "`max_age` needs the body of the reply"),
         (r#"{"number":"result"}"#, "`number` must be \"body\", or a JSON pointer"),
+        (r#"{"time_after":"at"}"#, "`time_after` needs `max_age`"),
+        (r#"{"max_age":1,"time_after":""}"#, "`time_after` is empty"),
+        (r#"{"max_age":1,"number":"/a","time_after":"at"}"#, "`time_after` and a JSON pointer"),
         (r#"{"max_age":0}"#, "`max_age` must be whole seconds"),
         (r#"{"max_age":"500ms"}"#, "`max_age` must be whole seconds"),
         (r#"{"headers":["a"]}"#, "`headers` must be a table of texts"),
@@ -248,7 +253,7 @@ fn body() -> impl Strategy<Value = Vec<u8>> {
     let texts = prop_oneof![
         "[\" ]?-?(0x)?[0-9a-f]{0,21}[.\"]?[0-9]{0,2}",
         "[0-9é]{4}-[01][0-9]-[0-3][0-9]T[0-2][0-9]:[0-6]0:[0-6]0(\\.[0-9]{0,3})?(Z|é|[+-][0-9:é]{0,5})",
-        "(Jan |Feb, |Thu |[0-9]{1,4} |[0-9]{2}:[0-9]{2} |PM |UTC |é|<revision>){0,9}",
+        "(Jan |Feb, |Thu |[0-9]{1,4} |[0-9]{2}:[0-9]{2} |PM |UTC |é|<revision>|Date:|\n|9:00 |déc\\. ){0,9}",
         r#"(\{"a":|\[|\]|\}|,|"|\\|1|é|"b":| ){0,12}"#,
     ];
     prop_oneof![1 => any::<Vec<u8>>(), 3 => texts.prop_map(String::into_bytes)]
@@ -265,7 +270,7 @@ proptest! {
         (seed, truncated) in any::<([u8; 32], bool)>(),
     ) {
         let reply = Reply { seed: Seed(seed), status, body, truncated, sent_us, ..Reply::default() };
-        for config in [r#"{"contains":"é"}"#, r#"{"number":"body"}"#, r#"{"max_age":1}"#, r#"{"max_age":1,"number":"/a/1"}"#, FILES] {
+        for config in [r#"{"contains":"é"}"#, r#"{"number":"body"}"#, r#"{"max_age":1}"#, r#"{"max_age":1,"number":"/a/1"}"#, r#"{"max_age":1,"time_after":"é"}"#, FILES] {
             let trial = trial(config);
             let (outcome, reason, _) = trial.judge(&reply);
             prop_assert!(!reason.is_empty());

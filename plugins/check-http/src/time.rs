@@ -4,29 +4,25 @@
 
 use crate::number::{integer, is_digits};
 
-/// The text before the time in `repomd.xml`, whose revision need not be a time, and in Debian's `Release`.
-const MARKERS: [&str; 3] = ["<revision>", "<timestamp>", "\nDate:"];
-/// A smaller number before other text is no time, but for example a version or a status.
+/// A smaller number beside other text is no time, but for example a version or a status.
 const EARLIEST: i64 = 100_000_000;
-/// The longest line with a time that is read.
-const LINE_BYTES: usize = 80;
-const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
-/// The time at the beginning of a text, or else after one of the [`MARKERS`].
-pub fn find(text: &str) -> Option<i64> {
-    let after = |marker: &&str| leading(text.split_once(*marker)?.1.trim_ascii_start());
-    leading(text).or_else(|| unix(text)).or_else(|| MARKERS.iter().find_map(after))
+/// Reads the time with which a line begins.
+pub fn leading(line: &str) -> Option<i64> {
+    numeric_date(line).or_else(|| large_unix(line.split_ascii_whitespace().next()?)).or_else(|| named_date(line))
 }
 
-fn leading(text: &str) -> Option<i64> {
-    let line = text.get(..text.floor_char_boundary(LINE_BYTES))?.split(['\r', '\n', '<']).next()?;
-    let number = || unix(line.split_ascii_whitespace().next()?).filter(|time| *time >= EARLIEST);
-    numeric_date(line).or_else(number).or_else(|| named_date(line))
+/// Like [`leading`], but a Unix time must be alone, because the lines of a table also begin with numbers.
+pub fn whole_line(line: &str) -> Option<i64> {
+    numeric_date(line).or_else(|| large_unix(line.trim_ascii_end())).or_else(|| named_date(line))
+}
+
+fn large_unix(text: &str) -> Option<i64> {
+    unix(text).filter(|time| *time >= EARLIEST)
 }
 
 /// Reads a Unix time in s, ms, µs or ns.
-fn unix(text: &str) -> Option<i64> {
+pub fn unix(text: &str) -> Option<i64> {
     let mut time = integer(text)?;
     // This many seconds are the year 5138, and this many ms are 1973. So the size of a number shows its unit.
     while time >= 100_000_000_000 {
@@ -41,7 +37,7 @@ fn numeric_date(text: &str) -> Option<i64> {
     let (year, rest) = field(text, "", 4, 9_999)?;
     let (month, rest) = field(rest, "-", 2, 12)?;
     let (day, rest) = field(rest, "-", 2, 31)?;
-    let (seconds, mut rest) = time_of_day(rest.strip_prefix(['T', 't', ' ', '-', '_']).unwrap_or(rest))?;
+    let (seconds, mut rest) = time_of_day(rest.trim_start_matches(['T', 't', ' ', '-', '_']))?;
     if let Some(fraction) = rest.strip_prefix('.') {
         rest = fraction.trim_start_matches(|letter: char| letter.is_ascii_digit());
     }
@@ -49,30 +45,60 @@ fn numeric_date(text: &str) -> Option<i64> {
     Some(midnight(year, month, day)? + seconds - east)
 }
 
-/// Reads the output of `date` and `date -R` in English, whose order depends on the locale:
-/// `Thu Jan  1 00:00:00 UTC 2026`, `Thu, 01 Jan 2026 00:00:00 +0000` or `Thu 01 Jan 2026 12:00:00 AM UTC`.
+/// Reads the output of `date` and `date -R`, whose order depends on the locale: `Thu Jan  1 00:00:00 UTC 2026`,
+/// `Thu, 01 Jan 2026 00:00:00 +0000`, `Thu 01 Jan 2026 12:00:00 AM UTC` or `Do 1. Jan 00:00:00 UTC 2026`.
 fn named_date(text: &str) -> Option<i64> {
     let (mut year, mut month, mut day, mut seconds, mut east) = (None, None, None, None::<i64>, None);
-    for word in text.split([' ', ',']).filter(|word| !word.is_empty() && !WEEKDAYS.contains(word)) {
+    let words = text.split([' ', ',']).map(|word| word.trim_end_matches('.')).filter(|word| !word.is_empty());
+    for (position, word) in words.enumerate() {
         match word {
             _ if [year, month, day, seconds, east].iter().all(Option::is_some) => break,
             "AM" => seconds = Some(seconds? % 43_200),
             "PM" => seconds = Some(seconds? % 43_200 + 43_200),
             _ if is_digits(word) && word.len() == 4 => year = word.parse().ok(),
             _ if is_digits(word) && word.len() <= 2 => day = word.parse().ok(),
-            _ if MONTHS.contains(&word) => month = (1..).zip(MONTHS).find(|(_, name)| *name == word).map(|(at, _)| at),
-            _ => match time_of_day(word) {
-                Some((time, "")) => seconds = Some(time),
-                Some(_) | None => east = Some(zone(word)?),
+            _ => match (month_number(word), time_of_day(word)) {
+                // The weekday `mar` also reads as a month. The real month follows, and replaces it.
+                (Some(number), _) => month = Some(number),
+                (None, Some((time, ""))) => seconds = Some(time),
+                (None, _) if position == 0 && is_weekday(word) => {}
+                (None, _) => east = Some(zone(word)?),
             },
         }
     }
     Some(midnight(year?, month?, day?)? + seconds? - east.unwrap_or(0))
 }
 
+/// Whether a word can be a weekday: an abbreviation in any language, or an English name.
+fn is_weekday(word: &str) -> bool {
+    word.ends_with("day") || word.chars().count() <= 3 && !word.contains(|letter: char| letter.is_ascii_digit())
+}
+
+/// Reads the name of a month as `date` abbreviates it in English, Dutch, French, German, Italian, Portuguese or
+/// Spanish, or in full in English.
+fn month_number(word: &str) -> Option<i64> {
+    Some(match word.to_ascii_lowercase().as_str() {
+        "jan" | "january" | "janv" | "ene" | "gen" => 1,
+        "feb" | "february" | "févr" | "fev" => 2,
+        "mar" | "march" | "mrt" | "mars" | "mär" => 3,
+        "apr" | "april" | "avril" | "abr" => 4,
+        "may" | "mei" | "mai" | "mag" => 5,
+        "jun" | "june" | "juin" | "giu" => 6,
+        "jul" | "july" | "juil" | "lug" => 7,
+        "aug" | "august" | "août" | "ago" => 8,
+        "sep" | "september" | "sept" | "set" => 9,
+        "oct" | "october" | "okt" | "ott" | "out" => 10,
+        "nov" | "november" => 11,
+        "dec" | "december" | "déc" | "dez" | "dic" => 12,
+        _ => return None,
+    })
+}
+
 /// Reads hours, minutes and optional seconds. Returns the seconds since midnight, and the rest of the text.
 fn time_of_day(text: &str) -> Option<(i64, &str)> {
-    let (hour, rest) = field(text, "", 2, 23)?;
+    // Ubuntu pads the hour with a space.
+    let hour_digits = if text.get(1..2) == Some(":") { 1 } else { 2 };
+    let (hour, rest) = field(text, "", hour_digits, 23)?;
     let (minute, rest) = field(rest, ":-", 2, 59)?;
     let (second, rest) = field(rest, ":-", 2, 60).unwrap_or((0, rest));
     Some((hour * 3_600 + minute * 60 + second, rest))
@@ -80,6 +106,7 @@ fn time_of_day(text: &str) -> Option<(i64, &str)> {
 
 /// Reads `UTC`, `+01:00` or `+0100` as seconds east of Greenwich.
 fn zone(word: &str) -> Option<i64> {
+    let word = word.trim_end_matches([',', '.', ';', ')']);
     if ["Z", "z", "UTC", "GMT"].contains(&word) {
         return Some(0);
     }

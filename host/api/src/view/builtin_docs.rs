@@ -85,6 +85,7 @@ static STANDARD: [Docs; 8] = [
             optional("headers", r#"{"accept":"text/plain"}"#, "table of further request headers"),
             optional("number", r#""/result""#, "where the page has a number: `body`, or a JSON pointer"),
             optional("max_age", r#""6h""#, "the page, or its `number`, is a time of at most this age"),
+            optional("time_after", r#""Synced:""#, "for `max_age`: the text before the time, if the time is not found"),
             optional(
                 "files",
                 r#"{"/a.deb":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#,

@@ -25,6 +25,7 @@ fn check_http_matches_its_native_build() {
         "{}",
         r#"{"contains":"ok","headers":{"accept":"text/plain"},"path":"/health","statuses":[200,404],"tls":true}"#,
         r#"{"max_age":"6h"}"#,
+        r#"{"max_age":"6h","time_after":"ok"}"#,
         r#"{"body":"{}","number":"/result"}"#,
         r#"{"chain_id":1}"#,
         FILES,
@@ -72,6 +73,21 @@ fn limits_grow_with_the_bytes_of_replies() {
     let lowest_base = LimitSettings { fuel_base: 1_000_000, ..limits() };
     judge(lowest_base).unwrap();
     assert_eq!(judge(LimitSettings { fuel_member: 0, ..lowest_base }).unwrap_err().kind, FaultKind::Fuel);
+}
+
+#[test]
+fn no_page_makes_the_search_for_a_time_use_up_the_fuel() {
+    let lowest_base = LimitSettings { fuel_base: 1_000_000, ..limits() };
+    for (config, bytes) in [(r#"{"max_age":1}"#, 4_096), (r#"{"max_age":1,"time_after":"aab"}"#, REPLY_BYTES as usize)]
+    {
+        let check = admitted(Slot::Check, HTTP, config).policy.with_limits(lowest_base);
+        for part in [&b"\n"[..], b"<", b"a", b"\xff", b"Jan Jan Jan Jan\n", b"date:a a a\n", b"<timestamp>1767171600"] {
+            let body = part.iter().copied().cycle().take(bytes).collect();
+            let replies = vec![Reply { status: 200, body, ..Reply::default() }; 16];
+            let result = exchange::judge(&check, config, &replies).result;
+            assert!(result.is_ok(), "{config} {part:?}: {result:?}");
+        }
+    }
 }
 
 #[test]

@@ -60,7 +60,7 @@ const BUILTINS = {
   },
 };
 /** The keys that few need. They are folded until the config has them. */
-const RARE_KEYS = { "check-http": ["statuses", "method", "body", "headers", "number", "files", "chain_id"] };
+const RARE_KEYS = { "check-http": ["statuses", "method", "body", "headers", "number", "time_after", "files", "chain_id"] };
 
 const format = (config) => JSON.stringify(config, null, 2);
 /** A field has one line, and many protocols need line ends. */
