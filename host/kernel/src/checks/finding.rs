@@ -62,8 +62,11 @@ impl Finding {
             return Self::NoResult;
         }
         let Some(ip) = listable_address(member, data, checks, at) else {
-            // Its listed address has failed, and it passed only at one that the supers did not report.
-            let has_failed = checks.failures(at).next().is_some();
+            // The pass may be too early for a new endpoint, or at an address that the supers did not report. A failure
+            // beside it counts only at the listed address, because another super may use another address family.
+            let has_failed = data
+                .listing
+                .is_some_and(|listing| checks.failures(at).any(|(seat, _)| was_tried_at(checks, seat, at, listing.ip)));
             return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
         };
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.

@@ -152,6 +152,16 @@ fn a_mirror_that_moves_while_the_origin_is_stopped_does_not_keep_its_old_address
 }
 
 #[test]
+fn a_pass_that_is_too_early_for_a_new_endpoint_is_no_failure_beside_another_address_family() {
+    let mut world = World::with_pool("enforce", "ABC");
+    world.declare("A", service(9_000)).reply.unwrap();
+    world.check_by(&["ppp", "fpp"]);
+    assert_eq!((world.pooled().as_str(), world.rounds_to_return()), ("BC", 1));
+    world.check_round("fpp");
+    assert_eq!(world.rounds_to_return(), 1, "this was its first failure");
+}
+
+#[test]
 fn services_that_never_passed_have_no_common_cause_and_hide_none() {
     let mut world = World::with_checks("enforce", "ABCDEF");
     world.measure_times();
