@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 
 use crate::members::{Member, QueueState};
 use crate::round::Report;
+use crate::round::blame::{Excuse, ExcuseKind, is_leaving};
 use crate::round::facts::{Condition, ConditionCounts, Observation, RoundFacts};
 use crate::{FeatureLevel, MemberNumber, NodeId, RoundId, RoundRecord, State, legacy};
 
@@ -63,6 +64,15 @@ impl State {
         self.facts_outside_queue(member, self.meta.settled_ms)
     }
 
+    fn facts_in_queue(&self, report: &Report, at: usize, member: &Member, now_ms: u64) -> RoundFacts {
+        let mut facts = RoundFacts::of(report, at, self.is_in_maintenance(member, now_ms));
+        // A goodbye can be committed between the merge and the settlement, which then does not judge the member.
+        if facts.observation != Observation::Served && facts.excuse.is_none() && is_leaving(member, self.meta.settled) {
+            facts.excuse = Some(Excuse { kind: ExcuseKind::Leaving, until: None });
+        }
+        facts
+    }
+
     fn facts_outside_queue(&self, member: &Member, now_ms: u64) -> RoundFacts {
         let is_new_on_list = member.is_on_list() && member.hot.age == 0 && !member.hot.standing.is_excluded();
         if member.hot.queue_state == QueueState::Entering || is_new_on_list {
@@ -104,7 +114,7 @@ impl State {
         for (node, member) in self.members.iter() {
             let mut is_active = true;
             let facts = if member.hot.queue_state.is_queued() {
-                RoundFacts::of(report, queued.len(), self.is_in_maintenance(member, record.now_ms))
+                self.facts_in_queue(report, queued.len(), member, record.now_ms)
             } else {
                 self.facts_outside_queue(member, record.now_ms)
             };

@@ -3,7 +3,7 @@
 use kernel::members::QueueState;
 use kernel::members::owner::OwnerChange;
 use kernel::round::Presence;
-use kernel::{ClusterEvent, Command, NodeId, Outcome, RoundRecord, Standing};
+use kernel::{ClusterEvent, Command, NodeId, Outcome, RoundRecord, RowWrite, Standing};
 
 use super::rounds::MemberInRound;
 use crate::follower::Goodbye;
@@ -28,6 +28,12 @@ impl World {
 
     /// Records the goodbyes and maintenance windows that the cluster has accepted.
     pub(super) fn record_promises(&mut self, command: &Command, outcome: &Outcome) {
+        // A repeated goodbye writes no profile.
+        if let Command::Leave(leave) = command
+            && outcome.writes.iter().any(|write| matches!(write, RowWrite::Profile(..)))
+        {
+            self.oracle.goodbyes.insert(leave.node, self.oracle.applied);
+        }
         if let Command::Leave(leave) = command
             && let Some(member) = self.oracle.state.members.get(&leave.node)
             && member.hot.queue_state == QueueState::Leaving
@@ -49,9 +55,13 @@ impl World {
             return;
         }
         let (follower, round) = (&self.followers[at], record.round);
-        let has_strike = self.oracle.state.members[&row.node].hot.strikes > row.strikes;
-        // A member that is leaving gets no strike, but the guard and its uptime would count it as down.
-        if follower.goodbye == Some(Goodbye::Binding) && (has_strike || record.facts.is_some()) {
+        let hot = &self.oracle.state.members[&row.node].hot;
+        let has_strike = hot.strikes > row.strikes;
+        // A member that is leaving gets no strike, but the guard would count it as down. Only a goodbye that was
+        // committed after the merge cannot be in the report, and then the facts must name it.
+        let is_late_and_named =
+            row.has_left_since_merge && hot.last_seen.is_some_and(|seen| seen.facts.excuse.is_some());
+        if follower.goodbye == Some(Goodbye::Binding) && (has_strike || record.facts.is_some() && !is_late_and_named) {
             self.oracle.report_violation(format!("follower {at} said goodbye, and counts as down in round {round}"));
         }
         let is_stable = |restarted_us| {

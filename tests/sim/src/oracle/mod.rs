@@ -55,6 +55,8 @@ pub struct Oracle {
     opened_us: BTreeMap<(Term, RoundId), Micros>,
     /// The round in which a member entered the queue.
     queued: BTreeMap<NodeId, RoundId>,
+    /// The log index of each member's last goodbye that took effect.
+    goodbyes: BTreeMap<NodeId, u64>,
     /// The last round after which a follower was banned.
     banned: BTreeMap<usize, RoundId>,
     /// Time of a follower's death, and the number of rounds since then. If other faults may delay the suspension, the

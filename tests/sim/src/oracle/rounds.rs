@@ -145,7 +145,9 @@ impl World {
         for (at, number) in record.members.iter().enumerate() {
             let Some((node, standing, strikes)) = before.get(number).copied() else { continue };
             let presence = Presence::from_code(record.presence[at]);
-            let row = MemberInRound { node, standing, strikes, presence, points: record.points[at], trusted };
+            let has_left_since_merge = self.oracle.goodbyes.get(&node).is_some_and(|at| *at > settle.state_index.0);
+            let points = record.points[at];
+            let row = MemberInRound { node, standing, strikes, presence, points, trusted, has_left_since_merge };
             self.check_member(&row, record, (opened_us, is_undisturbed));
         }
         let queue = self.oracle.state.queue.clone();
@@ -331,4 +333,6 @@ pub(super) struct MemberInRound {
     pub(super) presence: Presence,
     pub(super) points: i64,
     pub(super) trusted: bool,
+    /// Whether its goodbye was committed after the state from which the leader made the settlement.
+    pub(super) has_left_since_merge: bool,
 }

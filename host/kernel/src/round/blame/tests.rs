@@ -1,10 +1,11 @@
 use super::*;
 use crate::checks::failure::MAX_EXCUSE_MS;
 use crate::checks::result::{CheckResult, HostReason};
-use crate::checks::tests::{NOT_FOUND, OFFSET, PASSED, checked, measured};
+use crate::checks::tests::{NOT_FOUND, OFFSET, PASSED, checked, measured, service};
 use crate::round::facts::{Condition, RoundFacts};
+use crate::round::merge::merge;
 use crate::round::{Indexed, PartialReport};
-use crate::scripts::world::{World, node};
+use crate::scripts::world::{SimulatedRound, World, node};
 use crate::{Command, Leave, Operation};
 
 fn cluster(members: &str) -> World {
@@ -77,9 +78,25 @@ fn silence_is_excused_while_the_supers_may_be_its_cause() {
     assert_eq!(summary(&world), "no_answer doubtful cut_off");
 
     world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms })).reply.unwrap();
-    let report =
-        super::super::merge::merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "-ppp")]);
+    let report = merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "-ppp")]);
     assert_eq!(report.excuse(0, false).unwrap().kind, ExcuseKind::Leaving);
+}
+
+#[test]
+fn a_goodbye_between_the_merge_and_the_settlement_is_recorded_as_the_excuse() {
+    for returns in [false, true] {
+        let mut world = cluster("ABCD");
+        let mut settle = world.settlement(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+        settle.report = merge(&world.state, &world.next_round(), &world.state.queue, &[checked(0, "mppp")]);
+        assert_eq!(settle.report.excuse(0, false), None);
+        world.apply(Command::Leave(Leave { node: node("A"), now_ms: world.now_ms })).reply.unwrap();
+        if returns {
+            world.declare("A", service(8_000)).reply.unwrap();
+        }
+        world.apply(Command::Settle(Box::new(settle))).reply.unwrap();
+        let hot = &world.state.members[&node("A")].hot;
+        assert_eq!((hot.strikes, hot.last_seen.unwrap().facts.has_excuse(ExcuseKind::Leaving)), (0, true));
+    }
 }
 
 #[test]
