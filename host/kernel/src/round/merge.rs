@@ -191,6 +191,7 @@ pub fn merge_without(
         excuses: None,
     };
     let unconfirmed = unconfirmed_seats(&partials, &positions);
+    let can_confirm = if state.has_level(FeatureLevel::SEVEN) { seats_with_expected_members(state) } else { u8::MAX };
     let mut all_pings = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
         let unconfirmed = unconfirmed.get(at).copied().unwrap_or_default();
@@ -200,7 +201,7 @@ pub fn merge_without(
         };
         let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
         let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
-        if silent != 0 && silent & !unconfirmed == 0 {
+        if silent & unconfirmed != 0 && silent & can_confirm & !unconfirmed == 0 {
             facts |= fact::UNCONFIRMED;
         }
         report.facts.push(facts);
@@ -298,6 +299,13 @@ impl Pings {
         }
         facts
     }
+}
+
+/// One bit for each seat that [expects](super::walk::expected_members) a member to answer. Any other super has nobody
+/// to test its network with, so it does not contradict a super that was cut off.
+fn seats_with_expected_members(state: &State) -> u8 {
+    let expected = state.queued().filter(|(_, member)| member.hot.trusted_up && !state.expects_maintenance(member, 1));
+    expected.fold(0, |seats, (_, member)| seats | member.hot.last_pinged_by)
 }
 
 /// For each member, one bit for each seat that reported its silence as unconfirmed.

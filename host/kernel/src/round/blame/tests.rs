@@ -100,6 +100,17 @@ fn a_goodbye_between_the_merge_and_the_settlement_is_recorded_as_the_excuse() {
 }
 
 #[test]
+fn a_super_without_another_member_does_not_contradict_one_that_was_cut_off() {
+    for (at_second, expected) in [("m---", "no_answer doubtful cut_off"), ("mp--", "no_answer down -")] {
+        let mut world = cluster("ABCD");
+        world.settle_partials(&[checked(0, "mppp"), checked(1, at_second)]);
+        let facts = vec![Indexed { index: 0, value: fact::UNCONFIRMED }];
+        world.settle_partials(&[PartialReport { facts, ..checked(0, "mppp") }, checked(1, at_second)]);
+        assert_eq!(summary(&world), expected);
+    }
+}
+
+#[test]
 fn a_node_that_died_in_an_outage_has_a_grace_period_and_then_leaves_without_a_strike() {
     let mut world = cluster("ABCD");
     let restarted = |world: &mut World| world.settle_partial(PartialReport { open_since_ms: 77, ..checked(0, "-ppp") });
