@@ -15,9 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use config::PeerAddress;
-use kernel::{ClusterId, NodeId, ParseIdError};
+use kernel::{ClusterId, Digest, NodeId, ParseIdError};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use supers::StoredSupers;
 pub use supers::SuperList;
 use tokio::sync::watch;
@@ -30,6 +31,9 @@ use crate::files;
 pub const FILE: &str = "known.json";
 /// The name to which an invalid file is renamed.
 const UNREADABLE: &str = "known.json.unreadable";
+/// The field with the digest of all other fields. A damaged key or cluster is usually still a valid one, and would lock
+/// the node out. Files of older releases lack the field.
+const CHECKSUM: &str = "checksum";
 
 /// The known keys and the cluster of one node. Clones share the same data.
 #[derive(Clone, Debug)]
@@ -90,15 +94,34 @@ pub struct RoundTiming {
 enum InvalidFile {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
+    #[error("its content does not match its checksum")]
+    Checksum,
     #[error("the key of {address}: {source}")]
     Key { address: String, source: ParseIdError },
     #[error("cluster: {0}")]
     Cluster(#[source] ParseIdError),
 }
 
+/// Covers fields that this release does not know, and depends neither on their order nor on white space.
+fn checksum(fields: &Map<String, Value>) -> Value {
+    let mut content = Value::Object(fields.clone());
+    content.sort_all_objects();
+    Digest::of(content.to_string().as_bytes()).to_string().into()
+}
+
 impl KnownData {
+    fn to_json(&self) -> serde_json::Result<Vec<u8>> {
+        let mut fields: Map<String, Value> = serde_json::from_value(serde_json::to_value(self)?)?;
+        fields.insert(CHECKSUM.into(), checksum(&fields));
+        serde_json::to_vec_pretty(&fields)
+    }
+
     fn parse(bytes: &[u8]) -> Result<Self, InvalidFile> {
-        let mut data: Self = serde_json::from_slice(bytes)?;
+        let mut fields: Map<String, Value> = serde_json::from_slice(bytes)?;
+        if fields.remove(CHECKSUM).is_some_and(|stored| stored != checksum(&fields)) {
+            return Err(InvalidFile::Checksum);
+        }
+        let mut data: Self = serde_json::from_value(fields.into())?;
         for (address, key) in &data.keys {
             NodeId::parse(key).map_err(|source| InvalidFile::Key { address: address.clone(), source })?;
         }
@@ -308,7 +331,7 @@ impl KnownPeers {
     fn write(&self, data: &KnownData) -> Result<(), KnownPeersError> {
         let Some(path) = &self.path else { return Ok(()) };
         let disk = |source| KnownPeersError::Disk { path: path.display().to_string(), source };
-        let text = serde_json::to_vec_pretty(data).map_err(|error| disk(io::Error::other(error)))?;
+        let text = data.to_json().map_err(|error| disk(io::Error::other(error)))?;
         files::replace_file(path, &text).map_err(disk)
     }
 }
@@ -353,6 +376,22 @@ mod tests {
             known.pin_key("a:1", id(1)).unwrap();
             assert_eq!(KnownPeers::open(dir.path()).unwrap().key("a:1"), Some(id(1)));
         }
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_a_stored_value() {
+        let cluster = ClusterId { id: "lab".into(), genesis: Genesis([1; 16]) };
+        let keys = [("a:1".to_owned(), id(1).to_string())].into();
+        let data = KnownData { cluster: Some(cluster.to_string()), keys, ..KnownData::default() };
+        let bytes = data.to_json().unwrap();
+        assert_eq!(KnownData::parse(&bytes).unwrap(), data);
+        for bit in 0..8 * bytes.len() {
+            let mut damaged = bytes.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(KnownData::parse(&damaged).ok().is_none_or(|read| read == data), "bit {bit}");
+        }
+        let without_checksum = serde_json::to_vec(&data).unwrap();
+        assert_eq!(KnownData::parse(&without_checksum).unwrap(), data);
     }
 
     #[test]

@@ -175,7 +175,7 @@ mod tests {
 
     use super::*;
     use crate::keys::NodeKey;
-    use crate::known_peers::FILE;
+    use crate::known_peers::{CHECKSUM, FILE};
 
     fn id(seed: u8) -> NodeId {
         NodeKey::from_seed(&[seed; 32]).id()
@@ -214,11 +214,12 @@ mod tests {
     }
 
     #[test]
-    fn an_older_directory_replaces_a_damaged_list() {
+    fn an_older_directory_replaces_a_damaged_list_in_a_file_without_a_checksum() {
         let dir = tempfile::tempdir().unwrap();
-        start(dir.path(), &[]).learn_supers(&list(9, &[1, 2]));
-        let file = dir.path().join(FILE);
-        std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("\"listed", "\"liqted")).unwrap();
+        let known = start(dir.path(), &[]);
+        known.learn_supers(&list(9, &[1, 2]));
+        let text = serde_json::to_string(&*known.lock()).unwrap();
+        std::fs::write(dir.path().join(FILE), text.replace("\"listed", "\"liqted")).unwrap();
         let known = start(dir.path(), &[]);
         known.set_directory_supers(vec![at(1)]);
         assert_eq!(known.supers(), [at(1)]);
@@ -294,7 +295,7 @@ mod tests {
         start(dir.path(), &[]).learn_supers(&list(5, &[1, 2]));
         let file = dir.path().join(FILE);
         let mut json: serde_json::Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
-        json.as_object_mut().unwrap().remove("cluster");
+        json.as_object_mut().unwrap().retain(|field, _| field != "cluster" && field != CHECKSUM);
         std::fs::write(&file, json.to_string()).unwrap();
         assert_eq!(start(dir.path(), &[at(7)]).supers(), [at(7)]);
     }
