@@ -163,7 +163,7 @@ impl RealRaft {
         // possible numbers lose all of it. The store's own tests cover partial losses.
         machine.power.restart(&[&machine.log, &machine.state], &mut |end| end - 1);
         if bug == PlantedBug::SettledTwice && id == 1 && run_number > 1 {
-            settle_again(&Disk::lossy(&machine.state));
+            settle_again(&Disk::lossy(&machine.state))?;
         }
         if bug == PlantedBug::LyingDisk {
             machine.power.fail_at(NEVER, Failure::LyingSync);
@@ -256,11 +256,12 @@ async fn report_leadership(
     }
 }
 
-/// The deliberate bug [`PlantedBug::SettledTwice`]: applies the last settlement again, on the disk.
-fn settle_again(disk: &Disk) {
-    let store = Store::open(disk, HISTORY_BYTES).expect("its own store");
-    let mut state = store.load().expect("its own state");
-    let Ok(Some(settle)) = store.settlement(state.meta.settled) else { return };
+/// The deliberate bug [`PlantedBug::SettledTwice`]: applies the last settlement again, on the disk. Like the start
+/// that follows, it fails if the run has flipped a bit there.
+fn settle_again(disk: &Disk) -> Result<(), StoreError> {
+    let store = Store::open(disk, HISTORY_BYTES)?;
+    let mut state = store.load()?;
+    let Some(settle) = store.settlement(state.meta.settled)? else { return Ok(()) };
     let at = state.meta.applied;
     state.meta.settled = kernel::RoundId(settle.round.0 - 1);
     let outcome = state.apply(at, &Command::Settle(Box::new(settle)));
@@ -270,8 +271,9 @@ fn settle_again(disk: &Disk) {
             .into_iter()
             .filter(|write| !matches!(write, RowWrite::Round(_) | RowWrite::Line(_)))
             .collect();
-        store.commit_log(&[], &writes, &store.last_applied().expect("its own mark")).expect("its own store");
+        store.commit_log(&[], &writes, &store.last_applied()?)?;
     }
+    Ok(())
 }
 
 impl World {
