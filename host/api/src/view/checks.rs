@@ -1,13 +1,14 @@
 //! Services, their checks, and the pool as JSON.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use kernel::checks::CheckMode;
 use kernel::checks::pool::{OldCause, OldPool};
 use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
-use kernel::checks::service::{Endpoint, Host, Service};
+use kernel::checks::service::Service;
 use kernel::{NodeId, RoundId, Seat, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -86,12 +87,13 @@ pub struct MemberChecks {
     /// The round.
     pub round: u64,
     /// `enforce` if a failed check made the member down; `observe` if only policies could read the result.
+    /// For a listed member, the check decides in both modes.
     pub mode: Cow<'static, str>,
     /// `passed` if it passed the check of any super, or else `failed` if it failed any, and otherwise `unknown`.
     pub outcome: Cow<'static, str>,
     /// Whether an enforced failure had an excuse, which the member's explanation names. Null on a follower.
     pub excused: Option<bool>,
-    /// The check of each super that the member was connected to.
+    /// The check of each super that the member was connected to. Every super checks a listed member.
     pub supers: Vec<CheckView>,
 }
 
@@ -196,11 +198,16 @@ pub struct ServiceView {
     pub path: Option<String>,
     /// The name for the header `Host` and for TLS; null if there is none.
     pub name: Option<String>,
+    /// Whether it speaks TLS even if the network's check does not demand that.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub tls: bool,
 }
 
 impl From<&Service> for ServiceView {
     fn from(service: &Service) -> Self {
-        Self { port: service.port, path: non_empty(&service.path), name: non_empty(&service.name) }
+        let (path, name) = (non_empty(&service.path), non_empty(&service.name));
+        Self { port: service.port, path, name, tls: service.scheme.is_some() }
     }
 }
 
@@ -327,7 +334,7 @@ pub struct PoolView {
     pub settled_ms: Option<u64>,
     /// The last round that was not suspect; null if there was none.
     pub trusted_round: Option<u64>,
-    /// How the active check reaches the services: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
+    /// How the active check reaches services without a scheme of their own: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
     pub transport: Option<Cow<'static, str>>,
     /// The endpoints, ordered by the members' public keys.
     pub entries: Vec<PoolEntryView>,
@@ -342,10 +349,16 @@ pub struct PoolEntryView {
     pub name: Option<String>,
     /// Class that the operator assigned.
     pub class: u32,
+    /// How its service is reached: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
+    #[serde(default)]
+    pub scheme: Option<String>,
     /// `host:port`, with an IPv6 address in brackets.
     pub address: String,
-    /// An IP address without brackets, or a DNS name that an operator approved.
+    /// An IP address without brackets, or a DNS name that an operator approved or listed.
     pub host: String,
+    /// The IP address at which the service passed, without brackets; null if that is not known for a name.
+    #[serde(default)]
+    pub ip: Option<String>,
     /// The port.
     pub port: u16,
     /// The prefix of HTTP paths, such as `/debian`; null if there is none.
@@ -356,24 +369,25 @@ pub struct PoolEntryView {
     #[serde(default)]
     #[schema(required = true)]
     pub old: bool,
+    /// The member's labels. A value may be a list with commas.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub labels: BTreeMap<String, String>,
 }
 
-impl PoolEntryView {
-    /// Describes a member's endpoint. `name` may be empty.
-    pub fn new(node: &NodeId, name: &str, class: u32, endpoint: &Endpoint, is_old: bool) -> Self {
-        Self {
-            node: node.to_string(),
-            name: non_empty(name),
-            class,
-            address: endpoint.address(),
-            host: match &endpoint.host {
-                Host::Ip(ip) => IpAddr::from(*ip).to_string(),
-                Host::Name(name) => name.clone(),
-            },
-            port: endpoint.service.port,
-            path: non_empty(&endpoint.service.path),
-            server_name: endpoint.server_name().map(Into::into),
-            old: is_old,
-        }
+/// A version of IP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum AddressFamily {
+    /// Addresses such as `192.0.2.1`.
+    Ipv4,
+    /// Addresses such as `2001:db8::1`.
+    Ipv6,
+}
+
+impl AddressFamily {
+    /// Whether the address is of this family.
+    pub const fn has(self, address: IpAddr) -> bool {
+        address.is_ipv4() == matches!(self, Self::Ipv4)
     }
 }

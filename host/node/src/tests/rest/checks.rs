@@ -1,4 +1,6 @@
-//! Checks of services in the API: the pool, approved endpoints, and the results in nodes, rounds and explanations.
+//! Checks of services in the API: approved endpoints, and the results in nodes, rounds and explanations.
+
+use std::net::{IpAddr, Ipv6Addr};
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -6,11 +8,11 @@ use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use kernel::checks::service::Service;
+use kernel::checks::service::{Host, Service};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::{Bits, Presence, fact, guard};
-use kernel::{Command, Join, Operation, RoundId, Seat};
+use kernel::round::{Bits, Indexed, Presence, fact, guard};
+use kernel::{Command, Join, RoundId, Seat};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
@@ -18,12 +20,14 @@ use super::explain::{assert_says, causes, path, sentences};
 use super::idempotency::send;
 use super::rig::{Answer, Rig, RigOptions, key};
 
-const NOT_FOUND: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 404 };
-const STALE: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 2, value: 3 * 86_400 };
+pub(super) const NOT_FOUND: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 404 };
+pub(super) const STALE: Verdict = Verdict { outcome: CheckOutcome::Failed, reason: 2, value: 3 * 86_400 };
+/// The address at which every DNS name passes.
+const NAMED_HOST: IpAddr = IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1));
 
 impl Rig {
     /// Six followers that serve on port 80 of their own addresses, and have passed.
-    async fn with_services(mode: &str, options: RigOptions) -> Self {
+    pub(super) async fn with_services(mode: &str, options: RigOptions) -> Self {
         let mut rig = Self::with_options(&Disks::memory(), options).await.with_followers(6).await;
         rig.raise_level().await;
         for node in (1..=6).map(|n| key(n).id()) {
@@ -43,14 +47,14 @@ impl Rig {
         self.install(Slot::Check, &json!({ "max_age": limit }).to_string(), description).await;
     }
 
-    async fn set_mode(&mut self, mode: &str) {
+    pub(super) async fn set_mode(&mut self, mode: &str) {
         let answer = self.operate("PUT", "/v1/settings", &json!({ "settings": { "checks.mode": mode } })).await;
         assert_eq!(answer.status, StatusCode::ACCEPTED, "{}", answer.text);
         self.settle_checks(&[]).await;
     }
 
     /// Settles a round in which all followers answer, and pass unless they have another verdict.
-    async fn settle_checks(&mut self, verdicts: &[(u8, Verdict)]) -> RoundId {
+    pub(super) async fn settle_checks(&mut self, verdicts: &[(u8, Verdict)]) -> RoundId {
         self.settle_excusing(verdicts, None).await
     }
 
@@ -68,6 +72,13 @@ impl Rig {
                 let verdict =
                     verdicts.iter().find(|(n, _)| key(*n).id() == *node).map_or(passed, |(_, verdict)| *verdict);
                 columns.set(at, CheckResult { verdict, duration_us: 2_000 });
+                let endpoint = state.members[node].profile.approved_endpoint();
+                if endpoint.is_some_and(|endpoint| matches!(endpoint.host, Host::Name(_))) {
+                    columns
+                        .addresses
+                        .get_or_insert_default()
+                        .push(Indexed { index: at as u32, value: NAMED_HOST.into() });
+                }
                 match (verdict.outcome, mode) {
                     (CheckOutcome::Passed, _) => confirmed.set(at),
                     (_, CheckMode::Off | CheckMode::Observe) => {}
@@ -100,7 +111,7 @@ impl Rig {
         .await
     }
 
-    async fn pool_lines(&self, query: &str) -> Vec<String> {
+    pub(super) async fn pool_lines(&self, query: &str) -> Vec<String> {
         let text = self.get(&format!("/v1/pool?format=lines{query}")).await.text;
         assert!(text.is_empty() || text.ends_with('\n'), "{text}");
         let mut lines: Vec<String> = text.lines().map(Into::into).collect();
@@ -108,7 +119,7 @@ impl Rig {
         lines
     }
 
-    async fn get_unless(&self, path: &str, known: &Answer) -> Answer {
+    pub(super) async fn get_unless(&self, path: &str, known: &Answer) -> Answer {
         self.ask(Request::get(path).header("if-none-match", &known.headers["etag"]).body(Body::empty()).unwrap()).await
     }
 }
@@ -119,72 +130,6 @@ fn node_path(follower: u8, more: &str) -> String {
 
 fn row_of(rows: &Value, follower: u8) -> Value {
     rows.as_array().unwrap().iter().find(|row| row["node"] == key(follower).id().to_string()).unwrap().clone()
-}
-
-#[tokio::test]
-async fn the_pool_lists_the_services_that_passed_in_every_format() {
-    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
-    rig.decide(Operation::SetClass { node: key(3).id(), class: 7 }).await;
-    let round = rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
-    assert_eq!(rig.pool_lines("").await, [3, 4, 5, 6].map(|n| format!("127.0.0.{n}:80")));
-
-    let (pool, node) = (rig.read("/v1/pool?class=7").await, key(3).id().to_string());
-    assert_eq!(json!([pool["state"], pool["round"], pool["transport"]]), json!(["current", round.0, "http"]));
-    let entry = json!({
-        "node": node, "name": "follower-3", "class": 7, "address": "127.0.0.3:80", "host": "127.0.0.3", "port": 80,
-        "path": "/debian", "server_name": null, "old": false,
-    });
-    assert_eq!(pool["entries"], json!([entry]));
-    let labels = json!({
-        "__meta_pingward_node": node, "__meta_pingward_name": "follower-3", "__meta_pingward_class": "7",
-        "__meta_pingward_path": "/debian",
-    });
-    let targets = rig.read("/v1/pool?class=7&format=http_sd").await;
-    assert_eq!(targets, json!([{ "targets": ["127.0.0.3:80"], "labels": labels }]));
-    assert_eq!(rig.read("/v1/pool?class=8&format=http_sd").await, json!([]));
-    for query in ["format=nginx", "class=-1", "limit=5"] {
-        assert_eq!(rig.get(&format!("/v1/pool?{query}")).await.code(), "bad_query");
-    }
-}
-
-#[tokio::test]
-async fn the_tag_of_the_pool_changes_only_with_the_selected_entries() {
-    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
-    rig.decide(Operation::SetClass { node: key(3).id(), class: 7 }).await;
-    let (all, class) = (rig.get("/v1/pool").await, rig.get("/v1/pool?class=7").await);
-    rig.settle_checks(&[]).await;
-    let again = rig.get_unless("/v1/pool", &all).await;
-    assert_eq!((again.status, again.text.as_str()), (StatusCode::NOT_MODIFIED, ""));
-    assert_eq!(again.headers["etag"], all.headers["etag"]);
-    assert_eq!(rig.get_unless("/v1/pool?format=lines", &all).await.status, StatusCode::OK);
-
-    rig.settle_checks(&[(1, NOT_FOUND)]).await;
-    assert_eq!(rig.get_unless("/v1/pool", &all).await.json()["entries"].as_array().unwrap().len(), 5);
-    assert_eq!(rig.get_unless("/v1/pool?class=7", &class).await.status, StatusCode::NOT_MODIFIED);
-}
-
-#[tokio::test]
-async fn a_client_can_tell_an_old_pool_from_an_empty_one_and_one_that_is_off() {
-    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
-    let current = rig.get("/v1/pool").await;
-    rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, NOT_FOUND))).await;
-    let (old, mut before) = (rig.get_unless("/v1/pool", &current).await.json(), current.json());
-    before["entries"].as_array_mut().unwrap().iter_mut().for_each(|entry| entry["old"] = true.into());
-    assert_eq!(
-        json!([old["state"], old["old"]["reason"], old["old"]["since_round"], old["entries"]]),
-        json!(["stale", "all_failed", before["round"], before["entries"]])
-    );
-    let health = rig.read("/v1/followers/summary").await["health"].take();
-    assert_eq!(json!([health["state"], health["pool"]]), json!(["healthy", 6]), "{health}");
-    rig.set_mode("off").await;
-    rig.set_mode("observe").await;
-    let empty = rig.get("/v1/pool").await;
-    assert_eq!(json!([empty.json()["state"], empty.json()["entries"]]), json!(["current", []]));
-    rig.set_mode("off").await;
-    let off = rig.get_unless("/v1/pool", &empty).await.json();
-    assert_eq!(json!([off["state"], off["entries"]]), json!(["off", []]));
-    assert_eq!(rig.get("/v1/pool?format=lines").await.headers["pingward-pool"], "off");
-    assert_eq!(rig.read("/v1/status").await["service_checks"], Value::Null);
 }
 
 #[tokio::test]
