@@ -7,6 +7,6 @@ pub mod health;
 pub mod init;
 pub mod join;
 pub mod key;
-mod machine;
+pub mod machine;
 pub mod manpages;
 pub mod run;

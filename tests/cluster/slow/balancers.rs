@@ -1,16 +1,20 @@
 //! nginx and HAProxy follow the pool through an election, a restart of all supers and a restore.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use cluster::kit::{
-    Process, Site, WebServer, find_program, free_address, get, request, run, run_ok, start_group, try_get, until,
+    Process, Site, WebServer, find_program, free_address, get, request, run, run_ok, start_group, start_super, try_get,
+    until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 
 const MIRRORS: [&str; 3] = ["a", "b", "c"];
+const CHECKS: &str = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
+                      [policy.check]\ncomponent = \"builtin:check-http\"\n";
 
 /// A daemon in a folder of its own, with its watcher.
 struct Balancer {
@@ -92,6 +96,33 @@ impl Drop for Balancer {
 }
 
 #[test]
+fn haproxy_sends_a_listed_member_its_own_name() {
+    let Some(haproxy) = find_program(&["haproxy"]) else {
+        test_support::skip("HAProxy was not tested, because it is missing: run .ci/install");
+        return;
+    };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        let own_host = format!("host: localhost:{port}");
+        for mut stream in listener.incoming().flatten() {
+            let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let is_own = head.filter(|line| line.eq_ignore_ascii_case(&own_host)).count() == 1;
+            let status = if is_own { "200 OK" } else { "404 Not Found" };
+            let _client_may_be_gone = write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 1\r\n\r\na");
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), CHECKS);
+    std::fs::write(site.folder.join("list.csv"), format!("id,url,weight\na,http://localhost:{port}/,1000\n")).unwrap();
+    site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
+    let balancer = Balancer::haproxy(&haproxy, folder.path(), std::slice::from_ref(&site));
+    until("the mirror's own site", || balancer.serves(&["a"], false).then_some(()));
+    let file = std::fs::read_to_string(balancer.folder.join("pool")).unwrap();
+    assert!(file.contains(&format!(" 127.0.0.1:{port} weight 256 # a\n")), "{file}");
+}
+
+#[test]
 fn no_trouble_of_the_supers_leaves_an_empty_or_silently_old_list() {
     let [Some(nginx), Some(haproxy)] = ["nginx", "haproxy"].map(|name| find_program(&[name])) else {
         test_support::skip("load balancers were not tested, because nginx or HAProxy is missing: run .ci/install");
@@ -100,9 +131,7 @@ fn no_trouble_of_the_supers_leaves_an_empty_or_silently_old_list() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let ports = MIRRORS.map(|name| WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", name).address.port());
-    let checks = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
-                  [policy.check]\ncomponent = \"builtin:check-http\"\n";
-    let (supers, mut running) = start_group(folder, checks);
+    let (supers, mut running) = start_group(folder, CHECKS);
     let _followers = [0, 1, 2].map(|at| {
         let follower = Site::of_follower(folder, MIRRORS[at], &supers[0]);
         follower.add_config(&format!("[service]\nport = {}\n", ports[at]));

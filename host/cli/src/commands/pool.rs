@@ -2,8 +2,13 @@
 
 mod file;
 mod format;
+mod haproxy;
+mod layout;
 mod names;
+mod order;
 mod publisher;
+mod selection;
+mod server;
 mod source;
 mod watch;
 
@@ -12,6 +17,7 @@ use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, pluralize, short, time};
+use selection::Selection;
 
 const OFF: &str = "checks are off";
 const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
@@ -26,13 +32,13 @@ const STALE_HINT: &str = "`pingward status` shows why";
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward pool
+  pingward pool --label country=DE
   pingward pool --class 2 --output json
   pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- nginx -s reload"
 )]
 pub struct Pool {
-    /// Show only members of this class
-    #[arg(long, value_name = "N")]
-    class: Option<u32>,
+    #[command(flatten)]
+    selection: Selection,
     #[command(flatten)]
     source: ReadOptions,
     #[command(subcommand)]
@@ -49,16 +55,12 @@ impl Pool {
         if let Some(Command::Watch(watch)) = self.command {
             return watch.run().await;
         }
-        let answer = self.source.api()?.get(&route(self.class)).await?;
-        self.source.output().show(&answer, |pool| pool_text(pool, self.class))
+        let answer = self.source.api()?.get(&self.selection.route()).await.map_err(Selection::explain)?;
+        self.source.output().show(&answer, |pool| pool_text(pool, &self.selection))
     }
 }
 
-fn route(class: Option<u32>) -> String {
-    class.map_or_else(|| "/v1/pool".into(), |class| format!("/v1/pool?class={class}"))
-}
-
-fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
+fn pool_text(pool: &PoolView, selection: &Selection) -> String {
     let remark = match (pool.state, &pool.old) {
         (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
         (PoolState::Stale, Some(old)) => {
@@ -71,17 +73,18 @@ fn pool_text(pool: &PoolView, class: Option<u32>) -> String {
             .filter(|trusted| *trusted < pool.round)
             .map_or_else(String::new, |trusted| format!("the rounds after round {trusted} were suspect\n")),
     };
-    let scope = class.map(|class| format!(" of class {class}")).unwrap_or_default();
+    let scope = selection.text();
     if pool.entries.is_empty() {
         let hint = "`pingward explain NODE` shows a member's checks";
         return format!("no member{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
     }
-    let mut columns = Columns::new(&["name", "key", "class", "address", "path", "server name"]);
+    let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
     for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()) {
         columns.row([
             field(&entry.name),
             short(&entry.node),
             field(&entry.class),
+            field(&entry.scheme.clone().or_else(|| pool.transport.as_deref().map(Into::into))),
             format!("{}{}", field(&entry.address), if entry.old { " (old)" } else { "" }),
             field(&entry.path),
             field(&entry.server_name),

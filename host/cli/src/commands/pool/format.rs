@@ -1,77 +1,38 @@
 //! Selects the members that a load balancer or DNS server can reach as they were checked, and writes their lines.
-//!
-//! Invariant: every value in a line was parsed here, so no answer of a super can add a directive to the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use api::view::{PoolEntryView, PoolView};
-use clap::{Args, ValueEnum};
-use commands::text::short;
+use api::view::PoolView;
 use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Host, Service, ServiceError};
-use kernel::{NodeId, is_name};
+use kernel::checks::service::Host;
 
+use super::haproxy;
+use super::layout::{FileFormat, HOST, Layout, URL};
 use super::names::Answers;
+use super::order::Order;
+use super::server::{Server, check_transport, sends_name, title};
 
 const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
 /// The beginning of the second line, while the list is not current.
 const OLD: &str = "# This list is old: ";
+/// Follows a member's name in a comment.
+const LEFT_OUT: &str = " is left out: ";
 /// nginx refuses an upstream without servers. It never connects to one that is marked as down.
 const NGINX_PLACEHOLDER: &str = "server 127.0.0.1:1 down; # the pool is empty\n";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum FileFormat {
-    /// Lines to `include` in an `upstream`
-    Nginx,
-    /// A whole `backend`, for a further `-f FILE`
-    Haproxy,
-    /// A hosts file, for a DNS server such as dnsmasq; needs --name and --port
-    Hosts,
-    /// A mirror list: the URL of each member, with its own name and path
-    Urls,
-}
-
-// The options that decide the file's content.
-#[derive(Clone, Debug, Args)]
-pub struct Layout {
-    /// The program that reads the file
-    #[arg(long, value_enum)]
-    pub format: FileFormat,
-    /// The path prefix that your balancer or clients request; members with another one are left out
-    #[arg(long, value_name = "PREFIX", value_parser = path)]
-    pub path: Option<String>,
-    /// The DNS name that your balancer or clients ask for; members that declare another one are left out
-    #[arg(long, value_parser = name, required_if_eq("format", "hosts"))]
-    pub name: Option<String>,
-    /// Leave out members on other ports, because a hosts file cannot name a port
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..), required_if_eq("format", "hosts"))]
-    pub port: Option<u16>,
-    /// The name of HAProxy's backend [default: pool]
-    #[arg(long, value_name = "NAME", value_parser = backend)]
-    pub backend: Option<String>,
-}
-
-fn path(text: &str) -> Result<String, ServiceError> {
-    Service::new(1, text, "").map(|service| service.path)
-}
-
-fn name(text: &str) -> Result<String, ServiceError> {
-    Some(Service::new(1, "", text)?.name).filter(|name| !name.is_empty()).ok_or(ServiceError::Name)
-}
-
-fn backend(text: &str) -> Result<String, &'static str> {
-    let is_word = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
-    if is_word { Ok(text.into()) } else { Err("use only letters, digits and `-_.`") }
-}
 
 /// Why a member of the pool is not in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Omission {
     /// A balancer would resolve the name without the supers' address filter, and nginx does not start if that fails.
     HostName,
+    Family,
+    Scheme,
     Path,
     Name,
+    /// The file's reader sends one name to all members, and `--name` does not say which.
+    OwnName,
+    SharedName,
     Port,
     NoAddress,
     OtherAddress,
@@ -84,10 +45,18 @@ impl Omission {
     pub const fn text(self) -> &'static str {
         match self {
             Self::HostName => {
-                "the endpoint is a DNS name, which can lead to an unchecked address; approve an address, or use --format urls"
+                "the supers have not reported at which address its DNS name passed; wait a few rounds, or upgrade them"
             }
-            Self::Path => "the path prefix differs from --path",
+            Self::Family => "the address that passed is not of --family",
+            Self::Scheme => {
+                "it has another scheme than this file; choose one with --scheme, or mix them with haproxy or urls"
+            }
+            Self::Path => "the path prefix differs from --path; set that option, or use urls without it",
             Self::Name => "the server name differs from --name",
+            Self::OwnName => {
+                "it has its own server name, and nginx sends one name to all; set --name or --any-name, or use haproxy or urls"
+            }
+            Self::SharedName => "another server of the backend has its server name; set --name to that name",
             Self::Port => "the port differs from --port",
             Self::NoAddress => "its server name does not resolve; its owner must correct `service.name` or the DNS",
             Self::OtherAddress => "its server name does not resolve to the address that passed the check",
@@ -107,6 +76,13 @@ pub struct Content {
     pub omitted: BTreeMap<Omission, Vec<String>>,
 }
 
+/// A member of the file.
+pub struct Target {
+    pub server: Server,
+    /// What the file's reader connects to: a line of a mirror list, an address with its port, or an address alone.
+    pub text: String,
+}
+
 /// A file of this command with a notice that its list is old, instead of an earlier one. `None` for any other file.
 pub fn marked_as_old(text: &str, why: &str) -> Option<String> {
     let rest = text.strip_prefix(HEADER)?;
@@ -118,126 +94,147 @@ pub fn is_own_file(text: &str) -> bool {
     text.starts_with(HEADER)
 }
 
-/// Whether two files differ only in lines that their reader skips.
+/// Whether two files differ only in this command's remarks. `--line` can make the list itself look like comments.
 pub fn has_same_list(one: &str, other: &str) -> bool {
-    let is_read = |line: &&str| !line.starts_with('#');
-    one.lines().filter(is_read).eq(other.lines().filter(is_read))
-}
-
-/// A transport of a later release gets the strictest rules.
-fn transport_of(pool: &PoolView) -> Transport {
-    pool.transport.as_deref().and_then(Transport::parse).unwrap_or(Transport::Https)
-}
-
-const fn sends_name(transport: Transport) -> bool {
-    transport.is_http() || matches!(transport, Transport::Tls)
+    let is_remark =
+        |line: &str| line == HEADER || line.starts_with(OLD) || (line.starts_with("# ") && line.contains(LEFT_OUT));
+    let [one, other] = [one, other].map(|text| text.split_inclusive('\n').filter(move |line| !is_remark(line)));
+    one.eq(other)
 }
 
 impl Layout {
     /// The names whose addresses [`Layout::render`] needs.
     pub fn names_to_resolve(&self, pool: &PoolView) -> BTreeSet<String> {
+        let servers = pool.entries.iter().filter_map(|entry| Server::parse(entry, check_transport(pool)));
         let mut names = BTreeSet::new();
-        for entry in &pool.entries {
-            if let Ok((host, service)) = parse(entry)
-                && self.publishes_unchecked_name(&host, &service, transport_of(pool))
-            {
-                names.insert(service.name);
-                if let Host::Name(approved) = host {
-                    names.insert(approved);
-                }
+        for server in servers.filter(|server| self.publishes_unchecked_name(server)) {
+            names.insert(server.service.name);
+            if let Host::Name(approved) = server.host {
+                names.insert(approved);
             }
         }
         names
     }
 
     /// Whether the file would have a name that no super has resolved.
-    fn publishes_unchecked_name(&self, host: &Host, service: &Service, transport: Transport) -> bool {
-        let is_approved = matches!(host, Host::Name(approved) if *approved == service.name);
-        self.format == FileFormat::Urls && sends_name(transport) && !service.name.is_empty() && !is_approved
+    fn publishes_unchecked_name(&self, server: &Server) -> bool {
+        self.format == FileFormat::Urls && server.sent_name().is_some() && !server.has_approved_name()
     }
 
     /// `old_text` is the file that the content replaces.
-    pub fn render(&self, pool: &PoolView, answers: &Answers, old_text: &str) -> Content {
-        let published: BTreeSet<&str> = old_text.lines().collect();
-        let transport = transport_of(pool);
-        let mut content = Content { text: HEADER.into(), ..Content::default() };
-        if self.format == FileFormat::Haproxy {
-            content.text.push_str(&format!("backend {}\n", self.backend.as_deref().unwrap_or("pool")));
-        }
-        let (mut nodes, mut targets) = (BTreeSet::new(), BTreeSet::new());
-        for entry in &pool.entries {
-            let node = NodeId::parse(&entry.node).ok();
-            let name = entry.name.clone().filter(|name| is_name(name));
-            let name = name.unwrap_or_else(|| node.map_or_else(|| "?".into(), |node| short(&node.to_string())));
-            match node
-                .ok_or(Omission::Invalid)
-                .and_then(|node| Ok((node, self.target(entry, transport, answers, &published)?)))
-            {
-                Ok((node, target)) if nodes.insert(node) && targets.insert(target.clone()) => {
-                    content.text.push_str(&self.line(node, &target, &name));
-                    content.members += 1;
-                }
-                other => content.omitted.entry(other.err().unwrap_or(Omission::Repeated)).or_default().push(name),
+    pub fn render(&self, pool: &PoolView, answers: &Answers, old_text: &str, order: &Order) -> Content {
+        let (mut targets, omitted) = self.select(pool, answers, &old_text.lines().collect());
+        let name = self.name.as_deref().unwrap_or_default();
+        let list: String = match self.format {
+            FileFormat::Nginx if targets.is_empty() => NGINX_PLACEHOLDER.into(),
+            FileFormat::Nginx => targets.iter().map(nginx_line).collect(),
+            FileFormat::Haproxy => haproxy::backend(self, &targets, check_transport(pool)),
+            FileFormat::Hosts => {
+                targets.iter().map(|Target { server, text }| format!("{text} {name} # {}\n", server.title)).collect()
             }
+            FileFormat::Urls => {
+                targets.sort_by_cached_key(|target| order.rank(&target.server));
+                // Package managers take a comment only at the beginning of a line.
+                targets.iter().map(|target| format!("{}\n", target.text)).collect()
+            }
+        };
+        let mut text = format!("{HEADER}{list}");
+        for (why, names) in &omitted {
+            text.extend(names.iter().map(|name| format!("# {name}{LEFT_OUT}{}\n", why.text())));
         }
-        if content.members == 0 && self.format == FileFormat::Nginx {
-            content.text.push_str(NGINX_PLACEHOLDER);
-        }
-        for (why, names) in &content.omitted {
-            content.text.extend(names.iter().map(|name| format!("# {name} is left out: {}\n", why.text())));
-        }
-        content
+        Content { text, members: targets.len(), omitted }
     }
 
-    /// The options that have no effect with this format, or with the transport of the pool's check.
-    pub fn ignored_options(&self, pool: &PoolView) -> Vec<&'static str> {
-        let transport = transport_of(pool);
-        let options = [
-            ("--backend", self.backend.is_some() && self.format != FileFormat::Haproxy),
-            ("--path", self.path.is_some() && !transport.is_http()),
-            ("--name", self.name.is_some() && !sends_name(transport) && self.format != FileFormat::Hosts),
-        ];
-        options.into_iter().filter_map(|(option, is_ignored)| is_ignored.then_some(option)).collect()
-    }
-
-    /// What the file's reader connects to: a URL, an address with its port, or an address alone.
-    fn target(
+    /// The members of the file, and the names of the others. `published` has the lines of the old file.
+    fn select(
         &self,
-        entry: &PoolEntryView,
-        transport: Transport,
+        pool: &PoolView,
         answers: &Answers,
         published: &BTreeSet<&str>,
-    ) -> Result<String, Omission> {
-        let (host, service) = parse(entry)?;
-        let target = match (self.format, &host) {
-            (FileFormat::Urls, _) => url(transport, &host, &service),
-            (_, Host::Name(_)) => return Err(Omission::HostName),
-            (FileFormat::Hosts, Host::Ip(ip)) => IpAddr::from(*ip).to_string(),
-            (_, Host::Ip(ip)) => SocketAddr::new((*ip).into(), service.port).to_string(),
+    ) -> (Vec<Target>, BTreeMap<Omission, Vec<String>>) {
+        let check = check_transport(pool);
+        let mut omitted = BTreeMap::<_, Vec<_>>::new();
+        let mut targets = Vec::new();
+        for entry in &pool.entries {
+            let server = Server::parse(entry, check).ok_or(Omission::Invalid);
+            match server.and_then(|server| self.target(server, check, answers, published)) {
+                Ok(target) => targets.push(target),
+                Err(why) => omitted.entry(why).or_default().push(title(entry)),
+            }
+        }
+        // Any follower can declare a name, so it must not displace the member for which that name is approved.
+        targets.sort_by_key(|target| !target.server.has_approved_name());
+        let (mut nodes, mut destinations, mut names) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        targets.retain(|Target { server, text }| {
+            // HAProxy can reach several sites at one address.
+            let own_name = self.is_called_by_own_name(server).then(|| server.authority());
+            let why = if !nodes.insert(server.node) || !destinations.insert((text.clone(), own_name.clone())) {
+                Omission::Repeated
+            } else if own_name.is_some_and(|name| server.scheme.is_http() && !names.insert(name)) {
+                Omission::SharedName
+            } else {
+                return true;
+            };
+            omitted.entry(why).or_default().push(server.title.clone());
+            false
+        });
+        (targets, omitted)
+    }
+
+    fn is_called_by_own_name(&self, server: &Server) -> bool {
+        self.format == FileFormat::Haproxy && haproxy::sends_own_name(self, server)
+    }
+
+    fn target(
+        &self,
+        server: Server,
+        check: Transport,
+        answers: &Answers,
+        published: &BTreeSet<&str>,
+    ) -> Result<Target, Omission> {
+        let ip = server.ip.ok_or(Omission::HostName);
+        if let Some(family) = self.family
+            && !family.has(ip?)
+        {
+            return Err(Omission::Family);
+        }
+        let text = match self.format {
+            FileFormat::Urls => self.mirror_line(&server),
+            FileFormat::Hosts => ip?.to_string(),
+            FileFormat::Nginx | FileFormat::Haproxy => SocketAddr::new(ip?, server.service.port).to_string(),
         };
-        self.check_request(&service, transport)?;
-        if self.publishes_unchecked_name(&host, &service, transport) {
-            match check_name(&service.name, &host, answers) {
+        self.check_request(&server, check)?;
+        if self.publishes_unchecked_name(&server) {
+            match check_name(&server, answers) {
                 // A start during an outage of the resolver must not empty the list.
-                Err(Omission::Unresolved) if published.contains(target.as_str()) => {}
+                Err(Omission::Unresolved) if published.contains(text.as_str()) => {}
                 checked => checked?,
             }
         }
-        Ok(target)
+        Ok(Target { server, text })
+    }
+
+    /// Neither a URL nor a host has braces, so no replacement can add a placeholder.
+    fn mirror_line(&self, server: &Server) -> String {
+        let line = self.line.as_deref().unwrap_or(URL).replace(URL, &server.url());
+        line.replace(HOST, server.url_host().trim_matches(['[', ']']))
     }
 
     /// Tests that the service was checked with the request that it will get.
-    fn check_request(&self, service: &Service, transport: Transport) -> Result<(), Omission> {
-        // A URL has the member's own path and name, so only an option restricts them.
-        let fits = |own: &str, wanted: Option<&str>| {
-            wanted.map_or(self.format == FileFormat::Urls || own.is_empty(), |wanted| own == wanted)
+    fn check_request(&self, server: &Server, check: Transport) -> Result<(), Omission> {
+        let Server { scheme, service, .. } = server;
+        let wanted_scheme = match self.format {
+            FileFormat::Nginx | FileFormat::Hosts => self.scheme.or(Some(check)),
+            FileFormat::Haproxy | FileFormat::Urls => self.scheme,
         };
-        // A web server that passed without a name has a default site. A certificate is only valid for its names.
-        let has_default_site = transport == Transport::Http && service.name.is_empty();
-        if transport.is_http() && !fits(&service.path, self.path.as_deref()) {
+        // A URL has the member's own path, so only the option restricts it.
+        let any_path = self.format == FileFormat::Urls && self.path.is_none();
+        if wanted_scheme.is_some_and(|wanted| wanted != *scheme) {
+            Err(Omission::Scheme)
+        } else if scheme.is_http() && !any_path && service.path != self.path.as_deref().unwrap_or_default() {
             Err(Omission::Path)
-        } else if sends_name(transport) && !has_default_site && !fits(&service.name, self.name.as_deref()) {
-            Err(Omission::Name)
+        } else if !self.fits_name(server) {
+            Err(if self.name.is_some() { Omission::Name } else { Omission::OwnName })
         } else if self.port.is_some_and(|port| port != service.port) {
             Err(Omission::Port)
         } else {
@@ -245,50 +242,33 @@ impl Layout {
         }
     }
 
-    fn line(&self, node: NodeId, target: &str, comment: &str) -> String {
-        match self.format {
-            FileFormat::Nginx => format!("server {target}; # {comment}\n"),
-            // Servers need different names, and members can choose equal display names and beginnings of keys.
-            FileFormat::Haproxy => format!("    server {node} {target} # {comment}\n"),
-            FileFormat::Hosts => format!("{target} {} # {comment}\n", self.name.as_deref().unwrap_or_default()),
-            // Package managers take a comment only at the beginning of a line.
-            FileFormat::Urls => format!("{target}\n"),
+    fn fits_name(&self, server: &Server) -> bool {
+        // A web server that passed without a name has a default site. A certificate is only valid for its names.
+        let has_default_site = server.scheme == Transport::Http && server.service.name.is_empty();
+        if !sends_name(server.scheme) || has_default_site || (self.any_name && self.format != FileFormat::Urls) {
+            return true;
+        }
+        match &self.name {
+            Some(wanted) => server.service.name == *wanted,
+            None => server.service.name.is_empty() || matches!(self.format, FileFormat::Haproxy | FileFormat::Urls),
         }
     }
 }
 
-fn parse(entry: &PoolEntryView) -> Result<(Host, Service), Omission> {
-    let [path, server_name] = [&entry.path, &entry.server_name].map(|text| text.as_deref().unwrap_or_default());
-    // HAProxy reads the address or port 0 as "that of the client's connection".
-    let service = Service::new(entry.port, path, server_name).map_err(|_| Omission::Invalid)?;
-    let host = match entry.host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(ip) if ip.is_unspecified() => return Err(Omission::Invalid),
-        Ok(ip) => Host::Ip(ip.into()),
-        Err(_) => Host::Name(name(&entry.host).map_err(|_| Omission::Invalid)?),
-    };
-    Ok((host, service))
+fn nginx_line(Target { server, text }: &Target) -> String {
+    let weight = server.weight.map(|weight| format!(" weight={weight}")).unwrap_or_default();
+    format!("server {text}{weight}; # {}\n", server.title)
 }
 
-/// Tests that a name leads to the host that passed the check.
-fn check_name(name: &str, host: &Host, answers: &Answers) -> Result<(), Omission> {
-    let addresses = answers.addresses(name).ok_or(Omission::Unresolved)?;
+/// Tests that the server's name leads to the host that passed the check.
+fn check_name(server: &Server, answers: &Answers) -> Result<(), Omission> {
+    let addresses = answers.addresses(&server.service.name).ok_or(Omission::Unresolved)?;
     if addresses.is_empty() {
         return Err(Omission::NoAddress);
     }
-    let checked = match host {
+    let checked = match &server.host {
         Host::Ip(ip) => vec![IpAddr::from(*ip)],
         Host::Name(approved) => answers.addresses(approved).ok_or(Omission::Unresolved)?.to_vec(),
     };
     if checked.iter().any(|address| addresses.contains(address)) { Ok(()) } else { Err(Omission::OtherAddress) }
-}
-
-/// The URL has a declared name or path only if the check has sent it.
-fn url(transport: Transport, host: &Host, service: &Service) -> String {
-    let host = if sends_name(transport) && !service.name.is_empty() { service.name.clone() } else { host.to_string() };
-    let port = match (transport, service.port) {
-        (Transport::Http, 80) | (Transport::Https, 443) => String::new(),
-        (_, port) => format!(":{port}"),
-    };
-    let path = if transport.is_http() { format!("{}/", service.path) } else { String::new() };
-    format!("{transport}://{host}{port}{path}")
 }

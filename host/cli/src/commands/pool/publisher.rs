@@ -8,14 +8,18 @@ use std::time::Duration;
 use api::view::{OldReason, PoolState};
 use commands::external;
 use commands::failure::Failure;
+use commands::setup::machine::host_name;
 use commands::text::{format_utc, pluralize};
 use config::CommandLine;
 use kernel::base::format::exact_duration;
+use net::cluster_time::system_time_ms;
 use tokio::time::timeout;
 
 use super::file::PoolFile;
-use super::format::{Content, Layout, Omission, has_same_list, is_own_file, marked_as_old};
+use super::format::{Content, Omission, has_same_list, is_own_file, marked_as_old};
+use super::layout::Layout;
 use super::names::Names;
+use super::order::Order;
 use super::source::Reading;
 use super::{OFF, OFF_HINT, STALE_HINT};
 
@@ -114,8 +118,9 @@ impl Publisher {
             return Err(problem.clone());
         }
         let answers = self.names.answers();
+        let order = Order::new(&host_name().unwrap_or_default(), system_time_ms());
         let Content { text, members, omitted } =
-            self.layout.render(&pool, &answers.borrow(), &own_text.unwrap_or_default());
+            self.layout.render(&pool, &answers.borrow(), &own_text.unwrap_or_default(), &order);
         self.log_omissions(omitted);
         self.log_ignored(self.layout.ignored_options(&pool));
         if members < self.min {

@@ -14,6 +14,7 @@ use net::retry::RetryDelay;
 use tokio::sync::watch::Sender;
 use tokio::time::{sleep, timeout};
 
+use super::selection::Selection;
 use super::{STALE, STALE_HINT};
 
 const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
@@ -32,7 +33,7 @@ pub type Reading = Result<Arc<PoolView>, Failure>;
 pub struct Source {
     /// The first one is in use.
     apis: Vec<ApiClient>,
-    route: String,
+    selection: Selection,
     /// The last answer of the super in use, with its `ETag`.
     known: Option<(Arc<PoolView>, String)>,
     /// Whether all supers have refused the token in the last reading, and no other one can be read.
@@ -40,8 +41,8 @@ pub struct Source {
 }
 
 impl Source {
-    pub const fn new(apis: Vec<ApiClient>, route: String) -> Self {
-        Self { apis, route, known: None, needs_new_token: false }
+    pub const fn new(apis: Vec<ApiClient>, selection: Selection) -> Self {
+        Self { apis, selection, known: None, needs_new_token: false }
     }
 
     /// Asks the supers in turn, beginning with the one that answered last.
@@ -63,7 +64,8 @@ impl Source {
 
     async fn read_from(&mut self, api: &ApiClient) -> Reading {
         let etag = self.known.as_ref().map(|(_, etag)| etag.as_str());
-        let Some((answer, etag)) = api.get_if_changed(&self.route, etag).await? else {
+        let answer = api.get_if_changed(&self.selection.route(), etag).await;
+        let Some((answer, etag)) = answer.map_err(Selection::explain)? else {
             let unasked = || Failure::new("the answer is 304 without a condition", "check the proxy").at(api.address());
             return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);
         };

@@ -1,3 +1,5 @@
+mod mixed;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,8 +10,10 @@ use config::CommandLine;
 use kernel::checks::result::HostReason;
 use probe::Resolver;
 
-use super::format::{FileFormat, Layout, Omission};
+use super::format::Omission;
+use super::layout::{FileFormat, Layout};
 use super::names::{Answers, Names};
+use super::order::Order;
 use super::publisher::{Obstacle, Publisher};
 use super::source::Reading;
 use super::*;
@@ -37,7 +41,18 @@ fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
 }
 
 fn layout(format: FileFormat) -> Layout {
-    Layout { format, path: None, name: None, port: None, backend: None }
+    Layout {
+        format,
+        line: None,
+        family: None,
+        scheme: None,
+        path: None,
+        name: None,
+        any_name: false,
+        port: None,
+        backend: None,
+        ca_file: None,
+    }
 }
 
 fn answers() -> Answers {
@@ -50,8 +65,15 @@ fn answers() -> Answers {
 
 /// The file without its lines of comments.
 fn lines(layout: &Layout, entries: &[PoolEntryView]) -> String {
-    let text = layout.render(&view(PoolState::Current, entries), &answers(), "").text;
+    let text = layout.render(&view(PoolState::Current, entries), &answers(), "", &Order::default()).text;
     text.split_inclusive('\n').filter(|line| !line.starts_with('#')).collect()
+}
+
+/// The lines of a mirror list in alphabetical order, joined with spaces.
+fn sorted(text: &str) -> String {
+    let mut lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
+    lines.sort_unstable();
+    lines.join(" ")
 }
 
 #[test]
@@ -84,13 +106,13 @@ fn a_mirror_list_has_the_name_and_path_of_each_member() {
         named(4, "192.0.2.4"),
     ];
     for (transport, expected) in [
-        ("http", "http://a.org/pub/debian/ http://[2001:db8::2]:443/ http://a.org/"),
-        ("https", "https://a.org:80/pub/debian/ https://[2001:db8::2]/ https://a.org:80/"),
-        ("udp", "udp://192.0.2.1:80 udp://[2001:db8::2]:443 udp://a.org:80 udp://192.0.2.4:80"),
+        ("http", "http://[2001:db8::2]:443/ http://a.org/ http://a.org/pub/debian/"),
+        ("https", "https://[2001:db8::2]/ https://a.org:80/ https://a.org:80/pub/debian/"),
+        ("udp", "udp://192.0.2.1:80 udp://192.0.2.4:80 udp://[2001:db8::2]:443 udp://a.org:80"),
     ] {
         let pool = PoolView { transport: Some(transport.into()), ..view(PoolState::Current, &entries) };
-        let text = layout(FileFormat::Urls).render(&pool, &answers(), "").text;
-        assert_eq!(text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join(" "), expected);
+        let text = layout(FileFormat::Urls).render(&pool, &answers(), "", &Order::default()).text;
+        assert_eq!(sorted(&text), expected);
         assert_eq!(text.contains("# m-4 is left out"), transport != "udp");
     }
     let debian = Layout { path: Some("/pub/debian".into()), ..layout(FileFormat::Urls) };
@@ -111,11 +133,11 @@ fn a_mirror_list_has_a_name_only_if_it_leads_to_the_address_that_passed() {
     let (urls, pool) = (layout(FileFormat::Urls), view(PoolState::Current, &entries));
     assert_eq!(Vec::from_iter(urls.names_to_resolve(&pool)), ["a.org", "failing.org", "gone.org"]);
     assert!(layout(FileFormat::Nginx).names_to_resolve(&pool).is_empty());
-    assert_eq!(lines(&urls, &entries), "http://a.org/\nhttp://approved.org/\n");
-    let omitted = urls.render(&pool, &answers(), "").omitted;
+    assert_eq!(sorted(&lines(&urls, &entries)), "http://a.org/ http://approved.org/");
+    let omitted = urls.render(&pool, &answers(), "", &Order::default()).omitted;
     let names = [Omission::OtherAddress, Omission::NoAddress, Omission::Unresolved].map(|why| omitted[&why].join(" "));
     assert_eq!(names, ["m-2 m-6", "m-3", "m-4"]);
-    let kept = urls.render(&pool, &answers(), "http://gone.org/\nhttp://failing.org/\n").text;
+    let kept = urls.render(&pool, &answers(), "http://gone.org/\nhttp://failing.org/\n", &Order::default()).text;
     assert!(kept.contains("http://failing.org/") && !kept.contains("http://gone.org/"), "{kept}");
 }
 
@@ -139,16 +161,21 @@ fn members_that_would_get_unchecked_requests_are_left_out() {
         [(Omission::Name, "m-3"), (Omission::Port, "m-4"), (Omission::HostName, "m-5"), (Omission::Path, "m-6")];
     let mut pool = view(PoolState::Current, &entries);
     assert_eq!(
-        chosen.render(&pool, &answers(), "").omitted,
+        chosen.render(&pool, &answers(), "", &Order::default()).omitted,
         omitted.map(|(why, name)| (why, vec![name.to_owned()])).into()
     );
-    assert!(chosen.render(&pool, &answers(), "").text.contains("\n# m-4 is left out: the port differs from --port\n"));
+    assert!(
+        chosen
+            .render(&pool, &answers(), "", &Order::default())
+            .text
+            .contains("\n# m-4 is left out: the port differs from --port\n")
+    );
     assert_eq!(chosen.ignored_options(&pool), [""; 0]);
     pool.transport = Some("udp".into());
     assert_eq!(chosen.ignored_options(&pool), ["--path", "--name"]);
     for (transport, members) in [("https", 1), ("tls", 1), ("udp", 4), ("unknown", 1)] {
         pool.transport = Some(transport.into());
-        assert_eq!(chosen.render(&pool, &answers(), "").members, members, "{transport}");
+        assert_eq!(chosen.render(&pool, &answers(), "", &Order::default()).members, members, "{transport}");
     }
 }
 
@@ -165,7 +192,7 @@ fn no_text_of_a_super_becomes_a_directive() {
     ];
     let nginx = layout(FileFormat::Nginx);
     assert_eq!(lines(&nginx, &entries), format!("server 192.0.2.1:80; # {}\n", &key(1)[..8]));
-    let omitted = nginx.render(&view(PoolState::Current, &entries), &answers(), "").omitted;
+    let omitted = nginx.render(&view(PoolState::Current, &entries), &answers(), "", &Order::default()).omitted;
     assert_eq!([Omission::Invalid, Omission::Repeated].map(|why| omitted[&why].len()), [4, 2]);
     let entries = [
         PoolEntryView { path: Some("/a\nhttp://b.org".into()), ..entry(1, "192.0.2.1") },
@@ -264,13 +291,20 @@ async fn a_reload_is_due_until_it_succeeds_even_after_a_restart() {
 #[test]
 fn the_list_says_when_it_is_empty_or_old() {
     let mut pool = view(PoolState::Current, &[entry(1, "192.0.2.1")]);
-    assert!(pool_text(&pool, None).ends_with("0      192.0.2.1:80  -     -\n1 member after round 9\n"));
+    assert!(
+        pool_text(&pool, &Selection::default())
+            .ends_with("0      http    192.0.2.1:80  -     -\n1 member after round 9\n")
+    );
     (pool.state, pool.old) = (PoolState::Stale, Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked)));
     pool.entries[0].old = true;
     for words in ["192.0.2.1:80 (old)", "1 of them without a current pass", "old, from round 7"] {
-        assert!(pool_text(&pool, None).contains(words), "{words}");
+        assert!(pool_text(&pool, &Selection::default()).contains(words), "{words}");
     }
-    assert!(pool_text(&view(PoolState::Stale, &[]), Some(2)).starts_with("no member of class 2 is in the pool"));
-    assert!(pool_text(&view(PoolState::Stale, &[]), None).contains("may be old"));
-    assert!(pool_text(&view(PoolState::Off, &[]), None).contains("checks.mode observe"));
+    let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()] };
+    assert!(
+        pool_text(&view(PoolState::Stale, &[]), &selection)
+            .starts_with("no member of class 2 with country=DE is in the pool")
+    );
+    assert!(pool_text(&view(PoolState::Stale, &[]), &Selection::default()).contains("may be old"));
+    assert!(pool_text(&view(PoolState::Off, &[]), &Selection::default()).contains("checks.mode observe"));
 }

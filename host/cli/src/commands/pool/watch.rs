@@ -21,9 +21,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch::{Receiver, channel};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::format::Layout;
+use super::layout::Layout;
 use super::names::Names;
 use super::publisher::{Obstacle, Publisher, Update};
+use super::selection::Selection;
 use super::source::{Reading, Source};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,8 +43,10 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 /// checks are off, or no super has a current one; the log and a comment in the file then say so. A failed command is
 /// retried, also after a restart of this one.
 ///
-/// A balancer sends the same path and name to all its servers. So the file has only the members that were checked with
-/// those of --path and --name, and names the others in comments. The format urls needs neither option.
+/// nginx uses one scheme, name and path for all its servers, and HAProxy one path. So the file has only the members that
+/// were checked with those of --scheme, --name and --path, and names the others in comments. Balancers get the address
+/// at which a member passed, and its label `weight`. The format urls needs none of these options; its order changes
+/// daily, to spread the load.
 ///
 /// This command needs a token only if the supers set `rest.public = false`.
 /// With several --api, the next super is used when one fails.
@@ -52,7 +55,8 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
   pingward pool watch --out-file /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
   pingward pool watch --out-file /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
   pingward pool watch --out-file /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123
-  pingward pool watch --out-file /var/www/mirrors.txt --format urls")]
+  pingward pool watch --out-file /var/www/mirrors.txt --format urls
+  pingward pool watch --out-file mirrorlist --format urls --label country=DE --line 'Server = {url}$repo/os/$arch'")]
 pub struct Watch {
     /// The file to replace; for a symbolic link, its target is replaced
     #[arg(long = "out-file", alias = "out", value_name = "FILE")]
@@ -62,9 +66,8 @@ pub struct Watch {
     /// Keep the old file while the new one would have fewer members
     #[arg(long, value_name = "N", default_value_t = 1)]
     min: usize,
-    /// List only members of this class
-    #[arg(long, value_name = "N")]
-    class: Option<u32>,
+    #[command(flatten)]
+    selection: Selection,
     /// Update the file once; the exit code is 1 if its list is old or the command fails
     #[arg(long)]
     once: bool,
@@ -84,7 +87,7 @@ impl Watch {
     pub async fn run(self) -> Result<(), Failure> {
         let level = Some(ReadLevel::Linearizable.name());
         let apis = self.connection.apis()?.into_iter().map(|api| api.with_read_level(level)).collect();
-        let source = Source::new(apis, super::route(self.class));
+        let source = Source::new(apis, self.selection);
         let publisher = Publisher {
             out: self.out,
             layout: self.layout,
