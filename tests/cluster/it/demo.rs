@@ -132,6 +132,32 @@ fn the_pool_follows_break_and_repair_also_for_a_guest() {
 }
 
 #[test]
+fn listed_mirrors_have_a_country_and_follow_the_options_of_the_next_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |listed| {
+        start_demo(folder.path(), &format!("--followers 2 --flaky 0 --validators 0 --data-dir data --listed {listed}"))
+    };
+    let wait_for_german = |api: &str, wanted: &[&str]| {
+        until(&format!("the mirrors {wanted:?}"), || {
+            let pool = try_get(api, "/v1/pool?label=country=de")?;
+            let mut names: Vec<_> = pool["entries"].as_array()?.iter().filter_map(|one| one["name"].as_str()).collect();
+            names.sort_unstable();
+            (names == wanted).then_some(())
+        });
+    };
+    let (mut demo, api) = start(3);
+    wait_for_german(&api, &["mirror-1", "mirror-3"]);
+    assert_eq!(get(&api, "/v1/page")["group_by"], "country");
+    type_and_wait(&mut demo, "kill mirror-1", &["runs no node"]);
+    type_and_wait(&mut demo, "break mirror-1", &["mirror-1 failed: 3 days behind", "removed mirror-1"]);
+    demo.type_line("quit");
+    assert!(demo.wait_for_exit().success());
+
+    let (_demo, api) = start(1);
+    wait_for_german(&api, &["mirror-1"]);
+}
+
+#[test]
 fn policy_config_applies_from_the_start_and_is_checked_before() {
     let folder = tempfile::tempdir().unwrap();
     let invalid = ["demo", "--rest", "127.0.0.1:0", "--policy-config", r#"ban={"warn":9,"suspend":3}"#];

@@ -25,8 +25,8 @@ const MAX_FOLLOWERS: i64 = 2_000;
 /// Run a whole cluster in this process, and watch its policies work
 ///
 /// The cluster has supers, followers, and validators that sign a stream of users' records. Each follower serves a
-/// mirror over HTTP, and is up only if the supers find that mirror fresh. Flaky followers play a script: they stop
-/// answering, are warned, suspended and banned, and return on probation after the ban. Then they claim more than they
+/// mirror over HTTP, and is up only if the supers find that mirror fresh. A few more mirrors come from a list, and
+/// run no follower. Flaky followers play a script: they stop answering, are warned, suspended and banned, and return on probation after the ban. Then they claim more than they
 /// earned, and at last the right amount. Everything is real except the disks, which are in memory unless you set
 /// --data-dir. The first line shows the address of the REST API.
 #[derive(Debug, Args)]
@@ -55,6 +55,9 @@ pub struct Demo {
     /// Number of flaky followers, which are included in --followers; they have the highest numbers
     #[arg(long, value_name = "N", default_value_t = 2)]
     flaky: u16,
+    /// Number of further mirrors, which come from a list and run no follower
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(0..=MAX_FOLLOWERS))]
+    listed: u16,
     /// Length of a round
     #[arg(long = "interval", alias = "round-ms", value_name = "DURATION", default_value = "1s", value_parser = round_ms)]
     round_ms: u64,
@@ -166,6 +169,7 @@ impl Demo {
             validators: self.validators,
             followers: self.followers,
             flaky: self.flaky,
+            listed: self.listed,
             round_ms: self.round_ms,
             rest: self.rest,
             duration: self.duration.map(Duration::from_secs),

@@ -1,6 +1,7 @@
 //! The nodes of the demo: starts, stops and restarts them, and makes them misbehave.
 
 mod fault;
+mod listed;
 mod member;
 mod owner;
 mod services;
@@ -18,6 +19,7 @@ use kernel::checks::filter::Network;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
 use kernel::{Amount, AuthMethod, ClusterEvent, Command, NodeId, Operate, Operation, Reply, State};
+use listed::ListedMirror;
 use member::DemoNode;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
@@ -65,7 +67,8 @@ pub struct Cluster {
     supers: Vec<DemoNode>,
     validators: Vec<DemoNode>,
     followers: Vec<DemoNode>,
-    /// The mirrors of followers and guests. A mirror keeps running when its follower is killed.
+    listed: Vec<ListedMirror>,
+    /// The mirrors of followers, listed members and guests. A mirror keeps running when its follower is killed.
     mirrors: BTreeMap<NodeId, Mirror>,
     mirror_gate: Arc<Gate>,
     flaky_count: usize,
@@ -86,6 +89,7 @@ impl Cluster {
             supers: Vec::new(),
             validators: Vec::new(),
             followers: Vec::new(),
+            listed: Vec::new(),
             mirrors: BTreeMap::new(),
             // A rejected connection would be a failed check, so the mirrors accept as many as a super does.
             mirror_gate: Gate::new(Limits::GRPC, Counter::default()),
@@ -320,6 +324,9 @@ impl Cluster {
     }
 
     fn unknown_node(&self, name: &str) -> Failure {
+        if self.is_listed(name) {
+            return Failure::new(format!("{name} comes from a list, and runs no node"), format!("try `break {name}`"));
+        }
         let near = kernel::nearest(
             name,
             self.supers.iter().chain(&self.validators).chain(&self.followers).map(DemoNode::name),

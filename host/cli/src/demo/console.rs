@@ -17,7 +17,7 @@ pub const MAX_QUEUED_COMMANDS: usize = 16;
 /// The text of `help`. With one more line for an error, it just fits on a screen of 80 × 24.
 pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a follower is soon banned
   restart NAME        starts the node again with its key and disk
-  break NAME          makes the follower's mirror stale; its node keeps running
+  break NAME          makes the member's mirror stale; its node keeps running
   repair NAME         makes the mirror fresh again
   pool                lists the mirrors, and whether they may get traffic
   lag NAME 300ms      delays all messages from and to the node; 0ms ends that

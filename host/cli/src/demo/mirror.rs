@@ -1,4 +1,4 @@
-//! The service of the demo's followers: a mirror on loopback, whose file `lastsync` has the time of its last update.
+//! The service of the demo's members: a mirror on loopback, whose file `lastsync` has the time of its last update.
 
 use std::io;
 use std::net::Ipv4Addr;

@@ -1,8 +1,8 @@
 //! A whole cluster in one process. Some followers misbehave, to show the policies at work.
 //!
 //! Everything is real: the nodes use gRPC over TLS on loopback, the policies are the same components as on a cluster of
-//! many machines, and claims go through the REST API. Each follower has a mirror, which the supers check over HTTP. Only
-//! the disks are in memory, unless there is a data folder.
+//! many machines, and claims go through the REST API. Each follower and listed member has a mirror, which the supers check
+//! over HTTP. Only the disks are in memory, unless there is a data folder.
 //!
 //! The screen shows only data that any client can get from a super. Only the scripts of the flaky followers and of an
 //! owner, the console, and the approval of mirrors for guests change the cluster.
@@ -56,6 +56,8 @@ pub struct Options {
     pub followers: u16,
     /// Number of followers that are flaky: the last ones play the script.
     pub flaky: u16,
+    /// Number of mirrors that run no follower.
+    pub listed: u16,
     /// Length of a round, ms.
     pub round_ms: u64,
     /// Address of the first super's REST API.
@@ -82,7 +84,8 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let starting = async {
         Box::pin(cluster.start_supers(&options)).await?;
         Box::pin(cluster.start_validators(&options)).await?;
-        cluster.start_followers(&options).await
+        cluster.start_followers(&options).await?;
+        Box::pin(cluster.start_listed(&options)).await
     };
     let started = tokio::select! {
         started = starting => started.map(|()| true),

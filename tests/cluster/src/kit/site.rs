@@ -153,8 +153,13 @@ pub fn start_followers(site: &Site, parent: &Path, count: usize) -> Vec<(Site, P
 }
 
 /// Starts the demo with these options, which white space separates. Returns it and the URL of its API.
+/// With `--followers`, those are the only members, unless the options have `--listed` too.
 pub fn start_demo(folder: &Path, options: &str) -> (Process, String) {
-    let arguments: Vec<_> = ["demo", "--rest", "127.0.0.1:0"].into_iter().chain(options.split_whitespace()).collect();
+    let mut arguments: Vec<_> =
+        ["demo", "--rest", "127.0.0.1:0"].into_iter().chain(options.split_whitespace()).collect();
+    if arguments.contains(&"--followers") && !arguments.contains(&"--listed") {
+        arguments.extend(["--listed", "0"]);
+    }
     let demo = Process::start("demo", folder, &arguments);
     let line = demo.wait_for_line("its address", |line| line.contains("http://"));
     let api = line.split_whitespace().find(|word| word.starts_with("http://")).unwrap();

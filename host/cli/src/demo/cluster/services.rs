@@ -1,4 +1,4 @@
-//! The followers' mirrors: starts, breaks and repairs them.
+//! The members' mirrors: starts, breaks and repairs them.
 //!
 //! The demo enforces its check, so it would ban a follower that a user has joined without a service. Such a guest gets a
 //! mirror too, as an approved endpoint.
@@ -25,7 +25,7 @@ fn guest_port(member: &Member) -> Option<u16> {
 }
 
 impl Cluster {
-    async fn start_mirror(&self, preferred_port: Option<u16>) -> Result<Mirror, Failure> {
+    pub(super) async fn start_mirror(&self, preferred_port: Option<u16>) -> Result<Mirror, Failure> {
         Mirror::start(preferred_port, Arc::clone(&self.mirror_gate)).await.map_err(|error| {
             Failure::new(
                 format!("a mirror cannot start: {error}"),
@@ -39,7 +39,7 @@ impl Cluster {
         // With an existing data folder, the first round can still check the port of the earlier run.
         let earlier_port = self.read(|state| Some(state.members.get(&node)?.profile.declared_service()?.port));
         let mirror = self.start_mirror(earlier_port.flatten()).await?;
-        let service = Service { port: mirror.port(), path: String::new(), name: String::new() };
+        let service = Service { port: mirror.port(), path: String::new(), name: String::new(), scheme: None };
         self.mirrors.insert(node, mirror);
         Ok(service)
     }
@@ -55,7 +55,8 @@ impl Cluster {
                     lines.push(format!("guest       {name} declares a service, which is checked from now on"));
                 }
             } else if let Ok(mirror) = self.start_mirror(earlier_port).await {
-                let service = Service { port: mirror.port(), path: GUEST_PATH.into(), name: String::new() };
+                let service =
+                    Service { port: mirror.port(), path: GUEST_PATH.into(), name: String::new(), scheme: None };
                 let endpoint = Endpoint { host: Host::Ip(super::LOOPBACK.into()), service };
                 if self.approve(node, Some(endpoint), "the follower declares no service").await {
                     self.mirrors.insert(node, mirror);
@@ -88,7 +89,7 @@ impl Cluster {
         matches!(group.propose(Command::Operate(operate)).await, Ok(Ok(_)))
     }
 
-    /// The key and the mirror of a follower or a guest.
+    /// The key and the mirror of a follower, a listed member or a guest.
     fn mirror_of(&self, wanted: &str) -> Result<(NodeId, &Mirror), Failure> {
         let guest = || {
             let mut found = self.read(|state| {
@@ -102,7 +103,7 @@ impl Cluster {
         Ok((node, self.mirrors.get(&node).ok_or_else(no_mirror)?))
     }
 
-    /// Makes a follower's mirror stale. The follower still answers its pings.
+    /// Makes a member's mirror stale. A follower still answers its pings.
     pub fn break_mirror(&self, name: &str) -> Result<String, Failure> {
         if self.mirror_of(name)?.1.set_broken(true) {
             return Err(Failure::new(
@@ -112,6 +113,7 @@ impl Cluster {
         }
         let effect = match self.read(|state| state.check_mode()) {
             Some(CheckMode::Off) => "nobody notices, because `checks.mode` is off",
+            Some(_) if self.is_listed(name) => "it will leave the pool and get strikes",
             Some(CheckMode::Observe) => "it will leave the pool, but get no strikes, because `checks.mode` is observe",
             Some(CheckMode::Enforce) | None => "it still answers pings, but will leave the pool and get strikes",
         };

@@ -22,8 +22,12 @@ impl Cluster {
             0 => String::new(),
             count => format!(" {},", pluralize(&count, "validator", "validators")),
         };
+        let listed = match self.listed.len() {
+            0 => String::new(),
+            count => format!(" {},", pluralize(&count, "listed mirror", "listed mirrors")),
+        };
         format!(
-            "cluster {id}: {supers},{validators} {} ({flaky}), rounds of {}",
+            "cluster {id}: {supers},{validators} {} ({flaky}),{listed} rounds of {}",
             pluralize(&self.followers.len(), "follower", "followers"),
             kernel::base::format::exact_duration(self.round_ms.into())
         )
@@ -98,10 +102,12 @@ impl Cluster {
         })
     }
 
-    /// The table's rows, one for each follower.
+    /// The table's rows, one for each follower and listed mirror.
     fn rows(&self) -> Vec<Row> {
         let rows = |state: Option<&State>| {
-            self.followers.iter().map(|member| row(member, self.mirrors.get(&member.key.id()), state)).collect()
+            let row = |name, id, fault| row(name, id, fault, self.mirrors.get(&id), state);
+            let followers = self.followers.iter().map(|member| row(member.name(), member.key.id(), fault_of(member)));
+            followers.chain(self.listed.iter().map(|listed| row(&listed.name, listed.node, None))).collect()
         };
         self.read(|state| rows(Some(state))).unwrap_or_else(|| rows(None))
     }
@@ -163,16 +169,14 @@ fn seen_word(state: &State, member: &Member) -> Option<&'static str> {
     }
 }
 
-fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
-    let id = follower.key.id();
+fn fault_of(follower: &DemoNode) -> Option<&'static str> {
+    if follower.node.is_none() { Some("killed") } else { follower.faults.current().offline.then_some("silent") }
+}
+
+fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
     let member = state.and_then(|state| state.members.get(&id));
     let wallet = state.and_then(|state| state.wallets.get(&id)).map_or(0, |wallet| wallet.balance.0);
-    let mut notes = Vec::new();
-    if follower.node.is_none() {
-        notes.push("killed".into());
-    } else if follower.faults.current().offline {
-        notes.push("silent".into());
-    }
+    let mut notes: Vec<String> = fault.into_iter().map(Into::into).collect();
     if mirror.is_some_and(Mirror::is_broken) {
         notes.push("broken".into());
     }
@@ -184,7 +188,7 @@ fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> R
         }
     }
     Row {
-        name: follower.name().into(),
+        name: name.into(),
         key: id.short(),
         presence: state.zip(member).and_then(|(state, member)| seen_word(state, member)).unwrap_or(crate::text::NONE),
         standing: member.map_or("", |member| member.hot.standing.name()),
@@ -194,5 +198,6 @@ fn row(follower: &DemoNode, mirror: Option<&Mirror>, state: Option<&State>) -> R
         penalties: member.map_or(0, |member| member.hot.penalties.0),
         rtt_us: member.map_or(0, |member| member.hot.rtt_us),
         note: notes.join(", "),
+        is_unclaimed: member.is_some_and(Member::is_unclaimed),
     }
 }

@@ -35,6 +35,8 @@ pub struct Row {
     pub rtt_us: u32,
     /// Other facts: `killed`, `silent`, `broken`, the end of a ban.
     pub note: String,
+    /// Whether it is a listed member without an owner, which explains why it earns nothing.
+    pub is_unclaimed: bool,
 }
 
 impl Row {
@@ -53,7 +55,7 @@ impl Row {
             self.wallet.to_string(),
             self.penalties.to_string(),
             rtt,
-            self.note.clone(),
+            if self.note.is_empty() && self.is_unclaimed { "listed, no owner".into() } else { self.note.clone() },
         ]
     }
 }
@@ -133,6 +135,7 @@ pub(super) mod tests {
             penalties: 0,
             rtt_us: 350,
             note: String::new(),
+            is_unclaimed: false,
         }
     }
 

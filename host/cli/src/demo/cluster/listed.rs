@@ -1,0 +1,70 @@
+//! The demo's listed members: mirrors that run no follower, and the first page that presents them.
+
+use api::problem::Problem;
+use kernel::members::list::key_of;
+use kernel::members::list::rows::{InputRow, prepare};
+use kernel::operator::page::PageChange;
+use kernel::{AuthMethod, Command, NodeId, Operate, Operation};
+
+use super::{Cluster, LOOPBACK};
+use crate::demo::Options;
+use crate::failure::Failure;
+
+/// The list is not `default`, so that a user's own `nodes sync` leaves it alone.
+const LIST: &str = "demo";
+const LABEL: &str = "country";
+const COUNTRIES: [&str; 3] = ["DE", "FR", "DE"];
+const TITLE: &str = "Demo mirrors";
+const TEXT: &str = "Every mirror is checked in every round, and the fresh ones may get traffic. \
+    Those with a country come from a list, and run no program of ours.";
+
+/// A mirror of the demo's list.
+pub(super) struct ListedMirror {
+    pub(super) name: String,
+    pub(super) node: NodeId,
+}
+
+impl Cluster {
+    /// Starts the listed mirrors, and makes the list equal to them. A data folder may have the list of an earlier run.
+    pub async fn start_listed(&mut self, options: &Options) -> Result<(), Failure> {
+        let mut rows = Vec::new();
+        for (number, country) in (1..=options.listed).zip(COUNTRIES.into_iter().cycle()) {
+            let name = format!("mirror-{number}");
+            let node = key_of(LIST, &name);
+            let earlier_port =
+                self.read(|state| Some(state.members.get(&node)?.profile.approved_endpoint()?.service.port));
+            let mirror = self.start_mirror(earlier_port.flatten()).await?;
+            let (url, labels) = (format!("http://{LOOPBACK}:{}/", mirror.port()), vec![(LABEL.into(), country.into())]);
+            rows.push(InputRow { url, id: Some(name.clone()), labels });
+            self.mirrors.insert(node, mirror);
+            self.listed.push(ListedMirror { name, node });
+        }
+        let read = self.read(|state| (state.plan_sync(LIST, prepare(&rows)), state.meta.page.is_some()));
+        let (plan, has_page) = read.ok_or_else(|| self.no_super_runs())?;
+        let plan = plan.map_err(|rejection| cannot_list(&Problem::from(rejection).detail))?;
+        for part in plan.parts() {
+            self.set_up(Operation::ChangeList(Box::new(part))).await?;
+        }
+        if !has_page && !rows.is_empty() {
+            let [title, text, group_by] = [TITLE, TEXT, LABEL].map(|text| Some(text.into()));
+            self.set_up(Operation::SetPage(Box::new(PageChange { title, text, notice: None, group_by }))).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_up(&self, operation: Operation) -> Result<(), Failure> {
+        let group = self.group().ok_or_else(|| self.no_super_runs())?;
+        let (by, reason) = (AuthMethod::Console, "the demo's list".into());
+        let operate = Operate { by, reason, now_ms: group.now_ms(), operation, author: None };
+        let reply = group.propose(Command::Operate(operate)).await.map_err(|error| cannot_list(&error.to_string()))?;
+        reply.map(drop).map_err(|rejection| cannot_list(&Problem::from(rejection).detail))
+    }
+
+    pub(super) fn is_listed(&self, name: &str) -> bool {
+        self.listed.iter().any(|listed| listed.name == name)
+    }
+}
+
+fn cannot_list(why: &str) -> Failure {
+    Failure::new(format!("the demo cannot list its mirrors: {why}"), "start the demo again, or add `--listed 0`")
+}
