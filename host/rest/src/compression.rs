@@ -38,14 +38,3 @@ pub fn adapt_request(request: &mut Request) {
         request.headers_mut().remove(header::ACCEPT_ENCODING);
     }
 }
-
-/// Corrects the headers of a response that has passed [`layer`].
-pub fn adapt_response(headers: &mut HeaderMap) {
-    // A strong tag would promise that the compressed bytes are those of the uncompressed response.
-    if headers.contains_key(header::CONTENT_ENCODING)
-        && let Some(tag) = headers.get(header::ETAG).filter(|tag| !tag.as_bytes().starts_with(b"W/"))
-        && let Ok(weak) = HeaderValue::from_bytes(&[b"W/", tag.as_bytes()].concat())
-    {
-        headers.insert(header::ETAG, weak);
-    }
-}

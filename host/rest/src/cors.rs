@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::input::READ_HEADER;
+use crate::input::{NOTE_HEADER, POOL_HEADER, READ_HEADER};
 use axum::Router;
 use axum::http::{HeaderName, Method, header};
 use tower_http::cors::{AllowOrigin, CorsLayer};
@@ -35,7 +35,15 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             header::IF_NONE_MATCH,
             HeaderName::from_static("last-event-id"),
         ])
-        .expose_headers([header::ETAG, header::RETRY_AFTER, HeaderName::from_static(READ_HEADER), REQUEST_ID])
+        .expose_headers([
+            header::CONTENT_DISPOSITION,
+            header::ETAG,
+            header::RETRY_AFTER,
+            HeaderName::from_static(NOTE_HEADER),
+            HeaderName::from_static(POOL_HEADER),
+            HeaderName::from_static(READ_HEADER),
+            REQUEST_ID,
+        ])
         .max_age(MAX_AGE);
     routes.layer(layer)
 }

@@ -21,6 +21,8 @@ use super::capacity::RequestPermit;
 pub const READ_HEADER: &str = "pingward-read";
 /// Response header with one note about a file.
 pub const NOTE_HEADER: &str = "pingward-note";
+/// The response header with the state of the pool, which only the default format has in its body.
+pub const POOL_HEADER: &str = "pingward-pool";
 /// Maximum bytes of a body: an envelope with the largest record, in base64.
 pub const BODY_BYTES: usize = 96 << 10;
 /// Maximum bytes of a compensation: 10,000 lines with key, points, round and reason. A list of members whose bans are

@@ -2,6 +2,7 @@
 //! duration of requests, rejects changes that come from other sites, and compresses responses.
 
 use std::any::Any;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use crate::{App, Context};
 use api::problem::{Code, Problem};
 use axum::Router;
+use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::middleware::{Next, from_fn_with_state};
@@ -41,6 +43,12 @@ pub fn add_middleware(routes: Router, app: &App) -> Router {
         from_fn_with_state(Arc::new(app.clone()), limit_request),
     );
     routes.fallback(unknown_route).method_not_allowed_fallback(wrong_method).layer(layers)
+}
+
+/// An empty body for a 304 or a response to HEAD. For a body of known size, a router would add `Content-Length: 0`,
+/// which is not the length of the full response.
+pub(crate) fn omitted_body() -> Body {
+    Body::from_stream(futures_util::stream::empty::<Result<Bytes, Infallible>>())
 }
 
 async fn unknown_route(request: Request) -> Problem {
@@ -86,7 +94,6 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
         }
     }
     let headers = response.headers_mut();
-    compression::adapt_response(headers);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     if let Ok(id) = HeaderValue::from_str(&id) {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::Request;
+use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use super::Routers;
-use super::layers::RESPONSE_TIMEOUT;
+use super::layers::{RESPONSE_TIMEOUT, omitted_body};
 
 /// The routes of a node that may still be starting. Clones share their state.
 #[derive(Clone, Default)]
@@ -64,7 +65,12 @@ impl StartupRouter {
             }
         }
         match timeout(RESPONSE_TIMEOUT, self.inner.routes.wait()).await {
-            Ok(routes) => select(routes).clone().oneshot(request).await.into_response(),
+            Ok(routes) => {
+                let is_head = request.method() == Method::HEAD;
+                let response = select(routes).clone().oneshot(request).await.into_response();
+                // The inner router has already dropped the body, and the outer one must not measure the remainder.
+                if is_head { response.map(|_| omitted_body()) } else { response }
+            }
             Err(_) => self.starting(),
         }
     }
@@ -88,6 +94,19 @@ mod tests {
     async fn ask(router: &StartupRouter, path: &str) -> StatusCode {
         let request = Request::get(path).body(Body::empty()).unwrap();
         router.tcp().oneshot(request).await.into_response().status()
+    }
+
+    #[tokio::test]
+    async fn a_response_to_head_has_the_true_length_or_none() {
+        let router = StartupRouter::default();
+        let routes = Router::new()
+            .route("/known", get(|| async { "abc" }))
+            .route("/unknown", get(|| async { Body::from_stream(Body::from("abc").into_data_stream()) }));
+        router.set_routes(Routers { tcp: routes.clone(), grpc: Router::new(), socket: routes });
+        for (path, length) in [("/known", Some("3")), ("/unknown", None)] {
+            let response = router.tcp().oneshot(Request::head(path).body(Body::empty()).unwrap()).await.unwrap();
+            assert_eq!(response.headers().get("content-length").map(|value| value.to_str().unwrap()), length, "{path}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

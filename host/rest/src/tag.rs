@@ -4,15 +4,21 @@
 //! The tag is part of the command and is checked when the command is applied, so no other change can happen in between.
 //! A tag covers values that operators change, but not values that change in every round: see `kernel::operator::tags`.
 //! So a read returns 304 (not modified) only if the tag covers the complete response.
+//!
+//! All tags are weak (`W/"…"`), because they cover values and not bytes: responses with one tag can differ in their
+//! compression, or in the number of the round.
 
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::response::Response;
 use kernel::{Digest, LogIndex};
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{SchemaType, Type};
 use utoipa::openapi::{ObjectBuilder, RefOr, Required};
+
+use crate::layers::omitted_body;
 
 /// Routes whose changes support `If-Match`.
 const IF_MATCH_ROUTES: [&str; 11] = [
@@ -29,26 +35,26 @@ const IF_MATCH_ROUTES: [&str; 11] = [
     "/v1/validators/{node}",
 ];
 
-/// The value of a tag in headers, including the quotes.
+/// The text of a tag between its quotes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tag(String);
 
 impl From<Digest> for Tag {
     fn from(digest: Digest) -> Self {
-        Self(format!("\"{digest}\""))
+        Self(digest.to_string())
     }
 }
 
 impl From<LogIndex> for Tag {
     fn from(index: LogIndex) -> Self {
-        Self(format!("\"{index}\""))
+        Self(index.to_string())
     }
 }
 
 impl Tag {
     /// The tag of a response that also depends on a value on which changes do not depend. `If-Match` ignores that part.
     pub fn with_variant(digest: Digest, variant: u64) -> Self {
-        Self(format!("\"{digest}/{variant}\""))
+        Self(format!("{digest}/{variant}"))
     }
 
     /// The digest in a tag that a client sent, without quotes.
@@ -57,20 +63,37 @@ impl Tag {
     }
 
     /// The value for the header `ETag`.
-    pub fn as_str(&self) -> &str {
-        &self.0
+    fn header_text(&self) -> String {
+        format!("W/\"{}\"", self.0)
+    }
+
+    /// Adds this tag to the response to a read. The response becomes a 304 if the client has the tag.
+    pub fn respond(&self, known: &IfNoneMatch, mut response: Response) -> Response {
+        let headers = response.headers_mut();
+        if let Ok(value) = HeaderValue::try_from(self.header_text()) {
+            headers.insert(header::ETAG, value);
+        }
+        // A 304 must repeat this header of its 200, but compression adds it only to a response with a large body.
+        headers.append(header::VARY, header::ACCEPT_ENCODING.into());
+        if known.has(self) {
+            headers.remove(header::CONTENT_TYPE);
+            headers.remove(header::CONTENT_LENGTH);
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            *response.body_mut() = omitted_body();
+        }
+        response
     }
 
     /// The error for a change that is based on an outdated read.
     pub fn changed_problem(self, resource: &str) -> Problem {
-        Problem::changed(self.0, resource)
+        Problem::changed(self.header_text(), resource)
     }
 }
 
 /// The tags in a header. A list and a repeated header are the same.
 ///
-/// `W/"a"` matches `"a"`: proxies write this weak form when they compress a response. RFC 9110 would ignore it in
-/// `If-Match`, because the bytes of the response can differ. But the tags of this API cover values, not bytes.
+/// `W/"a"` and `"a"` are the same tag. RFC 9110 would never match a weak tag in `If-Match`, because the bytes of the
+/// response can differ. But a change in this API depends on values, not on bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TagList {
     /// `*`: any tag.
@@ -95,7 +118,7 @@ impl TagList {
             let is_missing = !headers.contains_key(name);
             return if is_missing { Ok(None) } else { Err(Problem::new(Code::BadIfMatch, format!("{name} is empty"))) };
         }
-        let tags = tags.into_iter().map(|tag| tag.strip_prefix("W/").unwrap_or(tag).trim_matches('"').to_owned());
+        let tags = tags.into_iter().map(|tag| tag.trim_start_matches("W/").trim_matches('"').to_owned());
         Ok(Some(Self::Of(tags.collect())))
     }
 }
@@ -106,11 +129,11 @@ pub struct IfNoneMatch(Option<TagList>);
 
 impl IfNoneMatch {
     /// Whether the client has the response with this tag.
-    pub fn has(&self, tag: &Tag) -> bool {
+    fn has(&self, tag: &Tag) -> bool {
         match &self.0 {
             None => false,
             Some(TagList::Any) => true,
-            Some(TagList::Of(known)) => known.iter().any(|known| known == tag.0.trim_matches('"')),
+            Some(TagList::Of(known)) => known.contains(&tag.0),
         }
     }
 }

@@ -177,7 +177,7 @@ impl From<Rejection> for Problem {
             )
             .with("ready", ready)
             .with("needed", needed),
-            Rejection::Changed { tag } => Self::changed(format!("\"{tag}\""), "the resource"),
+            Rejection::Changed { tag } => Self::changed(format!("W/\"{tag}\""), "the resource"),
             Rejection::OutOfBounds { what, min, max } => {
                 Self::new(Code::OutOfBounds, format!("{what} must be from {min} to {max}"))
                     .with("field", what)

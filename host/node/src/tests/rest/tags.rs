@@ -1,6 +1,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use serde_json::{Value, json};
+use tower::ServiceExt as _;
 
 use super::pair::{pair, with_timeout};
 use super::rig::{Answer, Rig, TOKEN, key};
@@ -22,7 +23,7 @@ fn set(value: u64) -> Value {
 async fn settings_change_only_with_a_current_tag() {
     let rig = Rig::new().await;
     let read = tag(&rig.get("/v1/settings").await);
-    assert!(read.starts_with("\"sha256:") && read.ends_with('"'), "{read}");
+    assert!(read.starts_with("W/\"sha256:") && read.ends_with('"'), "{read}");
     let first = ask(&rig, "PUT", "/v1/settings", ("if-match", &read), &set(5_000)).await;
     assert_eq!(first.status, StatusCode::ACCEPTED, "{}", first.text);
     let now = tag(&rig.get("/v1/settings").await);
@@ -52,14 +53,15 @@ async fn settings_change_only_with_a_current_tag() {
 #[tokio::test]
 async fn tags_match_in_all_forms_in_which_clients_and_proxies_send_them() {
     let rig = Rig::new().await;
-    let forms: [fn(&str) -> Vec<String>; 4] = [
+    let forms: [fn(&str) -> Vec<String>; 5] = [
+        |tag: &str| vec![tag.into()],
         |tag: &str| vec![format!("W/{tag}")],
         |tag: &str| vec![tag.trim_matches('"').to_string()],
         |tag: &str| vec![format!("\"a\",W/{tag} , \"b\"")],
         |tag: &str| vec!["\"a\"".into(), tag.into()],
     ];
     for (value, form) in (5_000..).zip(forms) {
-        let values = form(&tag(&rig.get("/v1/settings").await));
+        let values = form(tag(&rig.get("/v1/settings").await).strip_prefix("W/").unwrap());
         let request = |method: &str, name: &str, body: String| {
             let request = Request::builder().method(method).uri("/v1/settings");
             let request = request.header("authorization", format!("Bearer {TOKEN}"));
@@ -111,7 +113,7 @@ async fn a_client_with_the_current_tag_gets_no_body() {
     for path in ["/v1/settings", "/v1/policies"] {
         let whole = rig.get(path).await;
         let tag = tag(&whole);
-        for known in [tag.clone(), format!("\"x\", W/{tag}"), "*".into()] {
+        for known in [tag.clone(), format!("\"x\", {tag}"), "*".into()] {
             let answer = ask(&rig, "GET", path, ("if-none-match", &known), &Value::Null).await;
             assert_eq!((answer.status, answer.text.as_str()), (StatusCode::NOT_MODIFIED, ""), "{path} {known}");
             assert_eq!(answer.headers["etag"], tag);
@@ -127,6 +129,32 @@ async fn a_client_with_the_current_tag_gets_no_body() {
     let path = format!("/v1/nodes/{}", key(1).id());
     let tag = tag(&rig.get(&path).await);
     assert_eq!(ask(&rig, "GET", &path, ("if-none-match", &tag), &Value::Null).await.status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn a_304_repeats_the_headers_of_its_200_and_has_no_length() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let badge = format!("/v1/nodes/{}/badge.svg", key(1).id());
+    for path in ["/v1/settings", "/v1/policies", "/v1/pool", "/v1/pool?format=lines", "/console/lib/api.js", &badge] {
+        for (method, encoding) in [("GET", "gzip"), ("GET", "identity"), ("HEAD", "gzip"), ("HEAD", "identity")] {
+            let send = |known: &str| {
+                let request = Request::builder().method(method).uri(path).header("accept-encoding", encoding);
+                rig.router.clone().oneshot(request.header("if-none-match", known).body(Body::empty()).unwrap())
+            };
+            let case = format!("{method} {path} {encoding}");
+            let whole = send("\"x\"").await.unwrap();
+            let tag = whole.headers()["etag"].to_str().unwrap();
+            assert!(tag.starts_with("W/\""), "{case}: {tag}");
+            let short = send(tag).await.unwrap();
+            assert_eq!((whole.status(), short.status()), (StatusCode::OK, StatusCode::NOT_MODIFIED), "{case}");
+            for name in ["etag", "vary", "cache-control", "pingward-pool"] {
+                assert_eq!(whole.headers().get_all(name), short.headers().get_all(name), "{case}: {name}");
+            }
+            for name in ["content-length", "content-type", "content-encoding"] {
+                assert_eq!(short.headers().get(name), None, "{case}: {name}");
+            }
+        }
+    }
 }
 
 #[tokio::test]
@@ -183,6 +211,6 @@ async fn the_group_changes_only_with_a_current_tag() {
     let member_path = format!("{members}/{}", second.key);
     let stale = second.operate_if("DELETE", &member_path, &json!({}), &read).await;
     assert_eq!((stale.code().as_str(), tag(&stale)), ("changed", now.clone()));
-    let tags = format!("\"0\", W/{now}");
+    let tags = format!("\"0\", {now}");
     assert_eq!(first.operate_if("DELETE", &member_path, &json!({}), &tags).await.status, StatusCode::OK);
 }

@@ -32,6 +32,8 @@ async fn pages_of_allowed_origins_can_read_but_not_change() {
     for name in ["etag", "pingward-read", "x-request-id"] {
         assert!(exposed.contains(name) && read.headers.contains_key(name), "{name}: {exposed}");
     }
+    let pool = ask_as(&router, PAGE, "GET", "/v1/pool", &[]).await;
+    assert!(exposed.contains("pingward-pool") && pool.headers.contains_key("pingward-pool"), "{exposed}");
     assert_eq!(allowed(&ask_as(&router, "https://evil.example", "GET", "/v1/settings", &[]).await), None);
     // The page can also read why a request failed.
     assert!(allowed(&ask_as(&router, PAGE, "GET", "/v1/nothing", &[]).await).is_some());
@@ -68,8 +70,7 @@ async fn large_texts_are_compressed_and_streams_are_not() {
         assert_eq!(headers["content-encoding"], "gzip", "{path}");
         let text = miniz_oxide::inflate::decompress_to_vec(&bytes[GZIP_HEADER..]).unwrap();
         assert!(text == plain.text.as_bytes() && bytes.len() < text.len(), "{path}");
-        let weak = plain.headers.get("etag").map(|tag| format!("W/{}", tag.to_str().unwrap()));
-        assert_eq!(headers.get("etag").map(|tag| tag.to_str().unwrap()), weak.as_deref(), "{path}");
+        assert_eq!(headers.get("etag"), plain.headers.get("etag"), "{path}");
     }
     for path in ["/v1/events?recent=1000&follow=false", "/livez"] {
         assert!(!get_gzip(&rig, path).await.0.contains_key("content-encoding"), "{path}");
