@@ -151,7 +151,7 @@ async fn an_operator_approves_and_withdraws_an_endpoint() {
 
     let before = rig.fingerprint();
     for (path, body, code, detail) in [
-        (&second, json!({ "endpoint": "https://example.org" }), "bad_endpoint", "endpoint: write HOST:PORT"),
+        (&second, json!({ "endpoint": "example.org" }), "bad_endpoint", "endpoint: write HOST:PORT"),
         (&second, json!({ "endpoint": "example.org:80", "server_name": "a;b" }), "bad_endpoint", "server_name: "),
         (&node_path(9, "/endpoint"), body.clone(), "unknown_node", "neither a member"),
     ] {
