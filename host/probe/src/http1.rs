@@ -24,15 +24,16 @@ pub(crate) const HEAD_BYTES: usize = 16 << 10;
 /// Most headers of a response.
 pub(crate) const MAX_HEADERS: usize = 256;
 
-const AGENT: &str = concat!("pingward/", env!("CARGO_PKG_VERSION"));
+pub(crate) const AGENT: &str = concat!("pingward/", env!("CARGO_PKG_VERSION"));
 
 pub(crate) async fn exchange(
     connection: Box<dyn Connection>,
     transport: Transport,
     endpoint: &Endpoint,
     request: &Request,
+    agent: &str,
 ) -> Result<Reply, HostReason> {
-    let message = build_message(transport, endpoint, request).map_err(|_| HostReason::Fault)?;
+    let message = build_message(transport, endpoint, request, agent).map_err(|_| HostReason::Fault)?;
     let mut builder = Builder::new();
     builder.max_header_size(HEAD_BYTES).max_buf_size(2 * HEAD_BYTES).max_headers(MAX_HEADERS);
     // Browsers and curl accept these flaws. They endanger only proxies, and connections that carry a further request.
@@ -60,6 +61,7 @@ fn build_message(
     transport: Transport,
     endpoint: &Endpoint,
     request: &Request,
+    agent: &str,
 ) -> Result<http::Request<Full<Bytes>>, http::Error> {
     // The library refuses a quotation mark in a query.
     let path = format!("{}{}", endpoint.service.path, request.path.replace('"', "%22"));
@@ -73,7 +75,7 @@ fn build_message(
         message = message.header(CONTENT_LENGTH, request.body.len());
     }
     if !request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(USER_AGENT.as_str())) {
-        message = message.header(USER_AGENT, AGENT);
+        message = message.header(USER_AGENT, agent);
     }
     for (name, value) in &request.headers {
         message = message.header(name, value);

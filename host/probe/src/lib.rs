@@ -25,12 +25,13 @@ use kernel::checks::exchange::{Reply, Request, Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls_native_certs::CertificateResult;
 use tokio::time::{Instant, timeout_at};
 use wire::stagger;
 
-pub use crate::resolver::{Found, MAX_LOOKUPS, Resolver};
+pub use crate::resolver::{Found, Resolver};
 use crate::tls::Authorities;
 
 /// Most addresses of a name that one exchange tries.
@@ -52,6 +53,8 @@ pub struct Exchange {
 pub struct Prober {
     authorities: Authorities,
     resolver: Resolver,
+    /// What `User-Agent` says about the network; empty if there is none.
+    network: Arc<Mutex<String>>,
 }
 
 impl Prober {
@@ -65,14 +68,19 @@ impl Prober {
         Self { authorities: Authorities::new(read), ..Self::default() }
     }
 
+    /// Lets requests over HTTP name the network that checks, and where the owner of a server learns more about it.
+    pub fn set_network(&self, id: &str, url: Option<&str>) {
+        *self.network.lock() = url.map_or_else(|| format!(" (network {id})"), |url| format!(" (network {id}; +{url})"));
+    }
+
     /// Makes the next exchange over TLS read the authorities again.
     pub fn reload_authorities(&self) {
         self.authorities.reload();
     }
 
-    /// Sends a request that `kernel::checks::exchange::prepare` has accepted, and reads the reply. `timeout` covers
-    /// everything, including the lookup of a name. `filter` may be `None` only if the user of this machine chose the
-    /// endpoint.
+    /// Sends a request that `kernel::checks::exchange::prepare` has accepted, and reads the reply. `transport` is that of
+    /// the check, which the endpoint's scheme adapts. `timeout` covers everything, including the lookup of a name. `filter`
+    /// may be `None` only if the user of this machine chose the endpoint.
     pub fn exchange<'a>(
         &'a self,
         transport: Transport,
@@ -83,7 +91,7 @@ impl Prober {
         timeout: Duration,
     ) -> BoxFuture<'a, Exchange> {
         Box::pin(async move {
-            let began = Instant::now();
+            let (began, transport) = (Instant::now(), endpoint.transport(transport));
             let deadline = began + timeout;
             let (addresses, tls) = match self.prepare(transport, endpoint, filter, deadline).await {
                 Ok(prepared) => prepared,
@@ -98,7 +106,8 @@ impl Prober {
                 Host::Name(_) => HostReason::Unresolved.into(),
                 Host::Ip(_) => HostReason::Busy.into(),
             };
-            let plan = Plan { transport, endpoint, request, addresses, tls, deadline, too_late };
+            let agent = format!("{}{}", http1::AGENT, self.network.lock());
+            let plan = Plan { agent, transport, endpoint, request, addresses, tls, deadline, too_late };
             let (reply, address) = match plan.run().await {
                 Ok((reply, address)) => (Ok(Reply { seed, ..reply }), Some(address)),
                 Err((verdict, address)) => {
@@ -122,7 +131,12 @@ impl Prober {
         let ips = match &endpoint.host {
             Host::Ip(ip) => vec![IpAddr::from(*ip)],
             Host::Name(name) => {
-                timeout_at(deadline, self.resolver.resolve(name)).await.map_err(|_| HostReason::Unresolved)??
+                let mut ips =
+                    timeout_at(deadline, self.resolver.resolve(name)).await.map_err(|_| HostReason::Unresolved)??;
+                // The address that passes is published. It must not change with the order of the name service, and IPv4 comes
+                // first, because every client reaches it.
+                ips.sort_unstable();
+                ips
             }
         };
         let addresses = permitted(&ips, endpoint.service.port, filter)?;
@@ -161,6 +175,7 @@ fn deciding(errors: Vec<Failure>) -> Failure {
 
 /// An exchange that is ready to be dialled.
 struct Plan<'a> {
+    agent: String,
     transport: Transport,
     endpoint: &'a Endpoint,
     request: &'a Request,
@@ -206,7 +221,7 @@ impl Plan<'_> {
             None => Box::new(tcp),
         };
         if self.transport.is_http() {
-            Ok(http1::exchange(connection, self.transport, self.endpoint, self.request).await?)
+            Ok(http1::exchange(connection, self.transport, self.endpoint, self.request, &self.agent).await?)
         } else {
             Ok(stream::exchange(connection, self.request).await?)
         }

@@ -2,18 +2,31 @@
 //!
 //! A lookup cannot be cancelled, and may outlast many rounds. Exchanges with the same name therefore share a running
 //! lookup, so that one slow name occupies one thread. No result is stored.
+//!
+//! Invariant: no lookup waits for another one. Only a lookup shows whether a name hangs, so each one gets an idle thread
+//! or a new one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io, thread};
 
 use kernel::checks::result::HostReason;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
 
-/// Most lookups at a time.
-pub const MAX_LOOKUPS: usize = 128;
+/// Most lookups at a time, and so most threads. If a fifth of 10,000 names hang, a thousand threads remain for the others.
+pub(crate) const MAX_LOOKUPS: usize = 3_000;
+/// The system's lookup holds a socket for each of up to three name servers, and the process needs files for other work.
+const DESCRIPTORS_PER_LOOKUP: u64 = 8;
+/// Most threads that wait for the next lookup. Further ones end at once.
+const MAX_IDLE_THREADS: usize = 64;
+/// A thread ends after this time without a lookup.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Twice what musl gives a thread. The default of 2 MiB would reserve gigabytes.
+const STACK_BYTES: usize = 256 << 10;
 
 /// The addresses of a name. The error is `NoSuchName` only if the name service has answered so.
 pub type Found = Result<Vec<IpAddr>, HostReason>;
@@ -25,17 +38,43 @@ type Answer = watch::Receiver<Found>;
 #[derive(Clone)]
 pub struct Resolver {
     look_up: Arc<LookUp>,
-    running: Arc<Mutex<BTreeMap<String, Answer>>>,
+    /// Most lookups at a time. It is a function, because a node raises its limit of open files while it starts.
+    limit: fn() -> usize,
+    lookups: Arc<Mutex<Lookups>>,
+    /// Wakes an idle thread.
+    queued: Arc<Condvar>,
+}
+
+#[derive(Default)]
+struct Lookups {
+    running: BTreeMap<String, Answer>,
+    /// The running lookups that no thread has taken yet.
+    queue: VecDeque<(String, watch::Sender<Found>)>,
+    /// At least one for each running lookup.
+    threads: usize,
+}
+
+impl Lookups {
+    fn idle_threads(&self) -> usize {
+        self.threads - self.running.len()
+    }
 }
 
 impl Default for Resolver {
     fn default() -> Self {
-        Self::new(|name| match (name, 0).to_socket_addrs() {
+        let system = Self::new(|name| match (name, 0).to_socket_addrs() {
             Ok(addresses) => Ok(addresses.map(|address| address.ip()).collect()),
             Err(error) if is_no_such_name(&error) => Err(HostReason::NoSuchName),
             Err(_) => Err(HostReason::Unresolved),
-        })
+        });
+        Self { limit: || lookups_within(getrlimit(Resource::Nofile).current), ..system }
     }
+}
+
+/// The most lookups of the system that fit a limit of open files; `None` is no limit.
+pub(crate) fn lookups_within(descriptors: Option<u64>) -> usize {
+    let fitting = descriptors.and_then(|descriptors| usize::try_from(descriptors / DESCRIPTORS_PER_LOOKUP).ok());
+    fitting.unwrap_or(MAX_LOOKUPS).min(MAX_LOOKUPS)
 }
 
 /// Whether the name service answered that the name does not exist. The standard library drops the code of such errors.
@@ -54,7 +93,7 @@ impl fmt::Debug for Resolver {
 impl Resolver {
     /// A resolver that calls a blocking function instead of the system's.
     pub fn new(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Self {
-        Self { look_up: Arc::new(look_up), running: Arc::default() }
+        Self { look_up: Arc::new(look_up), limit: || MAX_LOOKUPS, lookups: Arc::default(), queued: Arc::default() }
     }
 
     /// The addresses of a name, in the order that the system prefers.
@@ -65,27 +104,41 @@ impl Resolver {
     }
 
     fn start(&self, name: &str) -> Result<Answer, HostReason> {
-        let mut running = self.lock();
-        if let Some(answer) = running.get(name) {
+        let mut lookups = self.lookups.lock();
+        if let Some(answer) = lookups.running.get(name) {
             return Ok(answer.clone());
         }
-        if running.len() >= MAX_LOOKUPS {
+        if lookups.running.len() >= (self.limit)() {
             return Err(HostReason::Busy);
         }
+        if lookups.idle_threads() == 0 {
+            // On a thread of the runtime, a slow lookup would delay the end of the process.
+            let (thread, resolver) = (thread::Builder::new().name("resolver".into()), self.clone());
+            thread.stack_size(STACK_BYTES).spawn(move || resolver.work()).map_err(|_| HostReason::Busy)?;
+            lookups.threads += 1;
+        }
         let (sender, answer) = watch::channel(Ok(Vec::new()));
-        let (resolver, own_name) = (self.clone(), name.to_owned());
-        // On a thread of the runtime, a slow lookup would delay the end of the process.
-        let spawned = thread::Builder::new().name("resolver".into()).spawn(move || {
-            let found = (resolver.look_up)(&own_name);
-            resolver.lock().remove(&own_name);
-            let _initial = sender.send_replace(found);
-        });
-        spawned.map_err(|_| HostReason::Busy)?;
-        running.insert(name.to_owned(), answer.clone());
+        lookups.running.insert(name.to_owned(), answer.clone());
+        lookups.queue.push_back((name.to_owned(), sender));
+        self.queued.notify_one();
         Ok(answer)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Answer>> {
-        self.running.lock()
+    /// Carries out lookups until this thread is no longer needed.
+    fn work(&self) {
+        let mut lookups = self.lookups.lock();
+        loop {
+            while let Some((name, sender)) = lookups.queue.pop_front() {
+                let found = MutexGuard::unlocked(&mut lookups, || (self.look_up)(&name));
+                lookups.running.remove(&name);
+                let _initial = sender.send_replace(found);
+            }
+            let is_spare = lookups.idle_threads() > MAX_IDLE_THREADS
+                || self.queued.wait_for(&mut lookups, IDLE_TIMEOUT).timed_out();
+            if is_spare && lookups.queue.is_empty() {
+                lookups.threads -= 1;
+                return;
+            }
+        }
     }
 }

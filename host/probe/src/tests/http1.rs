@@ -49,6 +49,25 @@ async fn a_request_has_the_name_and_the_prefix_of_the_endpoint() {
 }
 
 #[tokio::test]
+async fn a_request_names_the_network_unless_the_check_sets_its_own_agent() {
+    let (endpoint, prober) = (mirror().await, Prober::new());
+    // A super's engine has a clone from before the network was set.
+    let clone = prober.clone();
+    let agents = async |request: Request| {
+        let head =
+            String::from_utf8(ask_with(&clone, Transport::Http, &endpoint, &request).await.unwrap().body).unwrap();
+        head.lines().filter_map(|line| line.strip_prefix("user-agent: ")).map(String::from).collect::<Vec<_>>()
+    };
+    let program = concat!("pingward/", env!("CARGO_PKG_VERSION"));
+    prober.set_network("mirrors", None);
+    assert_eq!(agents(get(1_000)).await, [format!("{program} (network mirrors)")]);
+    prober.set_network("mirrors", Some("https://status.example.org"));
+    assert_eq!(agents(get(1_000)).await, [format!("{program} (network mirrors; +https://status.example.org)")]);
+    let own = Request { headers: vec![("User-Agent".into(), "own".into())], ..get(1_000) };
+    assert_eq!(agents(own).await, ["own"]);
+}
+
+#[tokio::test]
 async fn a_post_has_a_length_and_may_name_its_own_agent() {
     let endpoint = mirror().await;
     for body in ["", "{}"] {
@@ -145,7 +164,8 @@ async fn a_broken_response_is_the_members_failure() {
 async fn a_service_that_speaks_first_is_not_http() {
     let (mut service, connection) = tokio::io::duplex(4_096);
     service.write_all(b"SSH-2.0-OpenSSH_9.2\r\n").await.unwrap();
-    let reply = crate::http1::exchange(Box::new(connection), Transport::Http, &endpoint("a.example:80"), &get(9)).await;
+    let reply =
+        crate::http1::exchange(Box::new(connection), Transport::Http, &endpoint("a.example:80"), &get(9), "a").await;
     assert_eq!(reply, Err(HostReason::NotHttp));
 }
 

@@ -1,5 +1,6 @@
 //! The filter, and endpoints with names. The resolvers are the tests' own.
 
+use std::collections::HashSet;
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, mpsc};
@@ -8,7 +9,7 @@ use futures_util::FutureExt as _;
 use kernel::checks::filter::Network;
 
 use super::*;
-use crate::resolver::{Found, MAX_LOOKUPS};
+use crate::resolver::{Found, MAX_LOOKUPS, lookups_within};
 
 fn resolving(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Prober {
     Prober { resolver: Resolver::new(look_up), ..Prober::new() }
@@ -89,6 +90,49 @@ async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
     }
     assert_eq!(lookups.load(Ordering::Relaxed), MAX_LOOKUPS);
     assert!(prober.resolver.resolve("more.example").await.is_ok());
+}
+
+#[tokio::test]
+async fn names_that_hang_do_not_delay_the_others_of_a_long_list() {
+    let (release, released) = mpsc::channel::<()>();
+    let (released, threads) = (Mutex::new(released), Arc::new(Mutex::new(HashSet::new())));
+    let used = Arc::clone(&threads);
+    let resolver = Resolver::new(move |name| {
+        used.lock().unwrap().insert(std::thread::current().id());
+        if name.starts_with("hangs") {
+            released.lock().unwrap().recv().unwrap_err();
+        }
+        Ok(vec![loopback(1)])
+    });
+    for _round in 0..2 {
+        for number in 0..10_000 {
+            if number % 5 == 0 {
+                assert_eq!(resolver.resolve(&format!("hangs{number}.example")).now_or_never(), None);
+            } else {
+                assert_eq!(resolver.resolve(&format!("n{number}.example")).await, Ok(vec![loopback(1)]));
+            }
+        }
+    }
+    // Each name that hangs has one thread, and the 16,000 other lookups share a few.
+    let count = threads.lock().unwrap().len();
+    assert!(count < 2_100, "{count} threads");
+    drop(release);
+    assert_eq!(resolver.resolve("hangs0.example").await, Ok(vec![loopback(1)]));
+}
+
+#[test]
+fn lookups_that_hang_cannot_use_up_the_open_files() {
+    assert_eq!([Some(1_024), Some(524_288), None].map(lookups_within), [128, MAX_LOOKUPS, MAX_LOOKUPS]);
+}
+
+#[tokio::test]
+async fn the_lowest_address_of_ipv4_is_tried_first_in_any_order_of_the_name_service() {
+    let port = answering("HTTP/1.1 204 No Content\r\n\r\n").await.service.port;
+    let _silent = TcpListener::bind((loopback(2), port)).await.unwrap();
+    let prober = resolving(|_| Ok(vec!["::ffff:127.0.0.2".parse().unwrap(), loopback(2), loopback(1)]));
+    let endpoint = endpoint(&format!("a.example:{port}"));
+    let exchange = prober.exchange(Transport::Http, &endpoint, None, SEED, &get(0), PATIENT).await;
+    assert_eq!(exchange.address, Some((loopback(1), port).into()));
 }
 
 #[tokio::test]

@@ -84,15 +84,22 @@ async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
     let firewall = "nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }
         add rule ip t c ip daddr 127.0.0.2 drop'";
     if is_inside(firewall) {
-        let resolver = Resolver::new(|_| Ok(vec![[127, 0, 0, 2].into(), [127, 0, 0, 1].into()]));
+        let resolver = Resolver::new(|_| Ok(vec![[127, 0, 0, 2].into(), [127, 0, 0, 3].into()]));
         let prober = Prober { resolver, ..Prober::new() };
-        let port = answering("a").await.service.port;
-        let udp = tokio::net::UdpSocket::bind(("127.0.0.1", port)).await.unwrap();
+        // The lower address is tried first.
+        let tcp = TcpListener::bind("127.0.0.3:0").await.unwrap();
+        let port = tcp.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            let (mut stream, _) = tcp.accept().await?;
+            read_head(&mut stream).await?;
+            stream.write_all(b"a").await
+        });
+        let udp = tokio::net::UdpSocket::bind(("127.0.0.3", port)).await.unwrap();
         tokio::spawn(async move { udp.send_to(b"a", udp.recv_from(&mut [0]).await?.1).await });
         let (endpoint, request) = (endpoint(&format!("a.example:{port}")), send("\r\n\r\n", 1, ""));
         for transport in [Transport::Tcp, Transport::Udp] {
             let exchange = prober.exchange(transport, &endpoint, None, SEED, &request, PATIENT).await;
-            assert_eq!(exchange.address, Some(([127, 0, 0, 1], port).into()));
+            assert_eq!(exchange.address, Some(([127, 0, 0, 3], port).into()));
             assert_eq!(exchange.reply.unwrap().body, b"a");
         }
     }

@@ -186,7 +186,7 @@ async fn authorities_are_not_used_if_some_could_not_be_read_for_lack_of_descript
 async fn a_new_authority_is_read_at_a_reload_and_after_an_untrusted_certificate() {
     for is_reloaded in [true, false] {
         let (old, new) = (authority("old"), authority("new"));
-        let store = Arc::new(parking_lot::Mutex::new(vec![old.der().clone()]));
+        let store = Arc::new(Mutex::new(vec![old.der().clone()]));
         let stored = Arc::clone(&store);
         let authorities = Authorities::new(move || {
             let mut found = CertificateResult::default();

@@ -9,11 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::checks::result::HostReason;
-use probe::{Found, MAX_LOOKUPS, Resolver};
+use probe::{Found, Resolver};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
+/// Most lookups at a time. All names are due together, and a name server drops a larger burst.
+const MAX_LOOKUPS: usize = 128;
 /// Time between two lookups of a name.
 const REFRESH: Duration = Duration::from_secs(60);
 /// A name has no address after this many failed lookups during which other names were answered. The name servers of a
@@ -69,7 +71,7 @@ impl Answers {
 /// The names that are being resolved.
 pub struct Names {
     resolver: Resolver,
-    /// The resolver refuses more lookups at a time, so the others wait here.
+    /// The lookups beyond [`MAX_LOOKUPS`] wait here.
     permits: Arc<Semaphore>,
     answers: watch::Sender<Answers>,
     tasks: JoinSet<()>,
