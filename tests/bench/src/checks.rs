@@ -8,19 +8,25 @@ mod rounds;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
-use test_cluster::kit::find_program;
 
 use self::engine::EngineProcess;
 pub(crate) use self::engine::{AS_ENGINE, run_engine};
-pub(crate) use self::peers::start_nginx;
-use self::peers::{Exporter, Nginx};
+pub(crate) use self::peers::{Exporter, Nginx, find_peers, start_nginx, trust_nginx};
 use crate::figures::{Samples, print_target};
 
 /// The check of a mirror: it reads a time from a small file, and compares its age with a limit.
-const PATH: &str = "/lastsync";
+pub(crate) const PATH: &str = "/lastsync";
 const MAX_AGE: &str = "6h";
+
+/// The sections of a super's config that enforce this check, also on loopback.
+pub(crate) fn config_sections() -> String {
+    format!(
+        "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.0/8\"]\n\n[policy.check]\n\
+         component = \"builtin:check-http\"\nconfig = {{ path = \"{PATH}\", max_age = \"{MAX_AGE}\" }}\n"
+    )
+}
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]
@@ -41,12 +47,7 @@ pub(crate) struct Options {
 
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let (Some(nginx), Some(exporter)) = (find_program(&["nginx"]), find_program(&["prometheus-blackbox-exporter"]))
-    else {
-        ensure!(std::env::var_os("CI").is_none(), "nginx or prometheus-blackbox-exporter is missing, and CI is set");
-        eprintln!("SKIPPED: checks were not measured: .ci/install provides nginx and prometheus-blackbox-exporter");
-        return Ok(true);
-    };
+    let Some((nginx, exporter)) = find_peers("checks")? else { return Ok(true) };
     let dir = tempfile::tempdir()?;
     let nginx = Nginx::start(&nginx, dir.path(), options.members)?;
     let mut met = compare_engines(options, &nginx, &exporter, dir.path())?;

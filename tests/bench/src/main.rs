@@ -7,6 +7,7 @@
 //! cargo run --release --bin bench -- load
 //! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- checks
+//! cargo run --release --bin bench -- listed
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- pool
 //! cargo run --release --bin bench -- absent
@@ -39,6 +40,7 @@ mod followers;
 mod group;
 mod growth;
 mod history;
+mod listed;
 mod load;
 mod memory;
 mod native;
@@ -84,6 +86,8 @@ enum Command {
     Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
     Checks(checks::Options),
+    /// Measure members without a follower: their sync, their checks beside the blackbox exporter, and their memory.
+    Listed(listed::Options),
     /// Measure commits per second of three supers: from clients of their API, of the log alone, and of signed claims.
     Commits(commits::Options),
     /// Measure reads of a large pool, whole and unchanged, beside nginx.
@@ -141,6 +145,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Load => load::run().map(|()| true)?,
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,
+        Command::Listed(options) => listed::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,

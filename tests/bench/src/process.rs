@@ -58,7 +58,14 @@ impl SuperProcess {
         for number in 1..=supers {
             let dir = dir.join(format!("super-{number}"));
             std::fs::create_dir(&dir)?;
-            let process = Self::start(binary, &dir, round_ms, number, group.first().map(|first| first.grpc), sections)?;
+            let process = Self::start(
+                node_command(binary)?,
+                &dir,
+                round_ms,
+                number,
+                group.first().map(|first| first.grpc),
+                sections,
+            )?;
             if let Some(first) = group.first() {
                 first.add_member(&process)?;
             }
@@ -69,7 +76,12 @@ impl SuperProcess {
 
     /// Starts a single super, whose config ends with these sections.
     pub(crate) fn alone(binary: Option<&Path>, dir: &Path, round_ms: u64, sections: &str) -> Result<Self> {
-        Self::start(binary, dir, round_ms, 1, None, sections)
+        Self::alone_with(node_command(binary)?, dir, round_ms, sections)
+    }
+
+    /// Like [`SuperProcess::alone`], with a [`node_command`] that the caller has adapted.
+    pub(crate) fn alone_with(command: Command, dir: &Path, round_ms: u64, sections: &str) -> Result<Self> {
+        Self::start(command, dir, round_ms, 1, None, sections)
     }
 
     /// Adds a waiting super to the group and promotes it to a voter.
@@ -83,7 +95,7 @@ impl SuperProcess {
     }
 
     fn start(
-        binary: Option<&Path>,
+        mut command: Command,
         dir: &Path,
         round_ms: u64,
         number: u16,
@@ -92,7 +104,8 @@ impl SuperProcess {
     ) -> Result<Self> {
         let (grpc, rest) = (free_address(), free_address());
         // Another binary may be of a release that does not know this key.
-        let capacity = if binary.is_none() { format!("max_followers = {SUPER_FOLLOWERS}\n") } else { String::new() };
+        let is_own = std::env::current_exe()? == command.get_program();
+        let capacity = if is_own { format!("max_followers = {SUPER_FOLLOWERS}\n") } else { String::new() };
         let (super_address, cluster) = (first.unwrap_or(grpc), Self::CLUSTER);
         std::fs::write(
             dir.join("node.toml"),
@@ -103,7 +116,7 @@ impl SuperProcess {
                  [guardrails]\nmembers = 1000000\njoins_round = 1000000\n\n{sections}"
             ),
         )?;
-        let mut process = run_node(binary, dir)?;
+        let mut process = Process::run_node(dir, &mut command)?;
         // A super that waits to be added is not ready yet.
         let ready_route = if first.is_some() { "/v1/problems" } else { "/readyz" };
         process.wait_until("a super to start", || call(rest, "GET", ready_route, &[], "").is_ok())?;
@@ -203,20 +216,24 @@ impl SuperProcess {
         Ok(self.get(route)?.json)
     }
 
-    /// Round-trip times of the last pongs of all followers in ms, ascending.
-    pub(crate) fn round_trips(&self) -> Result<Vec<f64>> {
-        let (mut times, mut after) = (Vec::new(), String::new());
+    /// Reads all pages of the list of nodes.
+    pub(crate) fn for_each_node(&self, mut visit: impl FnMut(&Value)) -> Result<()> {
+        let mut after = String::new();
         loop {
             let page = self.json(&format!("/v1/nodes?limit={PAGE}{after}"))?;
             let nodes = page.get("nodes").and_then(Value::as_array).context("no `nodes` in /v1/nodes")?;
-            times.extend(
-                nodes.iter().filter_map(|node| node.get("rtt_us").and_then(Value::as_f64)).map(|us| us / 1_000.0),
-            );
+            nodes.iter().for_each(&mut visit);
             match page.get("next").and_then(Value::as_str) {
                 Some(next) => after = format!("&after={next}"),
-                None => break,
+                None => return Ok(()),
             }
         }
+    }
+
+    /// Round-trip times of the last pongs of all followers in ms, ascending.
+    pub(crate) fn round_trips(&self) -> Result<Vec<f64>> {
+        let mut times = Vec::new();
+        self.for_each_node(|node| times.extend(node.get("rtt_us").and_then(Value::as_f64).map(|us| us / 1_000.0)))?;
         times.sort_unstable_by(f64::total_cmp);
         Ok(times)
     }
@@ -228,9 +245,13 @@ impl SuperProcess {
 
     /// Sends an operator's request.
     pub(crate) fn send(&self, route: &str, body: &str) -> Result<()> {
+        self.operate("POST", route, body).map(drop)
+    }
+
+    /// Sends an operator's request with any method, and returns the response.
+    pub(crate) fn operate(&self, method: &str, route: &str, body: &str) -> Result<Answer> {
         let bearer = format!("Bearer {}", self.token()?);
-        call(self.rest, "POST", route, &[("authorization", &bearer), ("content-type", "application/json")], body)
-            .map(drop)
+        call(self.rest, method, route, &[("authorization", &bearer), ("content-type", "application/json")], body)
     }
 
     pub(crate) fn get(&self, route: &str) -> Result<Answer> {
@@ -239,8 +260,14 @@ impl SuperProcess {
 }
 
 pub(crate) fn run_node(binary: Option<&Path>, dir: &Path) -> Result<Process> {
-    let binary = binary.map_or_else(std::env::current_exe, std::path::absolute)?;
-    Process::run_node(dir, Command::new(binary).env(AS_NODE, "1"))
+    Process::run_node(dir, &mut node_command(binary)?)
+}
+
+/// Runs the given binary, or this program as a node.
+pub(crate) fn node_command(binary: Option<&Path>) -> Result<Command> {
+    let mut command = Command::new(binary.map_or_else(std::env::current_exe, std::path::absolute)?);
+    command.env(AS_NODE, "1");
+    Ok(command)
 }
 
 /// Sends a request that must succeed.

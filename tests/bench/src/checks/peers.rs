@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use http_body_util::BodyExt as _;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use test_cluster::kit::{Process, free_address};
+use test_cluster::kit::{Process, find_program, free_address};
 use tokio::sync::Mutex;
 
 use super::PATH;
@@ -23,8 +23,18 @@ use crate::process::cpu_seconds;
 /// Connections on which the exporter is asked for probes. Like those of Prometheus, they stay open.
 const CLIENTS: usize = 8;
 
+/// The programs nginx and the exporter. If one is missing, this prints that `what` was not measured; in CI it fails.
+pub(crate) fn find_peers(what: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+    let peers = find_program(&["nginx"]).zip(find_program(&["prometheus-blackbox-exporter"]));
+    if peers.is_none() {
+        ensure!(std::env::var_os("CI").is_none(), "nginx or prometheus-blackbox-exporter is missing, and CI is set");
+        eprintln!("SKIPPED: {what} were not measured: .ci/install provides nginx and prometheus-blackbox-exporter");
+    }
+    Ok(peers)
+}
+
 /// Makes a program trust only the authority of nginx's certificate.
-pub(super) fn trust_nginx<'a>(command: &'a mut Command, dir: &Path) -> &'a mut Command {
+pub(crate) fn trust_nginx<'a>(command: &'a mut Command, dir: &Path) -> &'a mut Command {
     command.env("SSL_CERT_FILE", dir.join("authority.pem")).env_remove("SSL_CERT_DIR")
 }
 
@@ -53,15 +63,15 @@ pub(crate) fn start_nginx(
     start_server("nginx", Command::new(program).args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir), address)
 }
 
-/// Serves the time of its start. The port of `http` is also open at the own address of each follower.
-pub(super) struct Nginx {
-    pub(super) http: SocketAddr,
-    pub(super) https: SocketAddr,
+/// Serves the time of its start, below every path. The port of `http` is also open at the own address of each member.
+pub(crate) struct Nginx {
+    pub(crate) http: SocketAddr,
+    pub(crate) https: SocketAddr,
     _process: Process,
 }
 
 impl Nginx {
-    pub(super) fn start(program: &Path, dir: &Path, followers: u32) -> Result<Self> {
+    pub(crate) fn start(program: &Path, dir: &Path, followers: u32) -> Result<Self> {
         let (http, https) = (free_address(), free_address());
         let mut authority = CertificateParams::new(Vec::new())?;
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -81,19 +91,19 @@ impl Nginx {
         let server = format!(
             "{own} listen {http} backlog=4096; listen {https} ssl backlog=4096;\n\
              ssl_certificate nginx.pem; ssl_certificate_key nginx.pem; ssl_protocols TLSv1.3;\n\
-             location = {PATH} {{ return 200 {now}; }}"
+             location ~ {PATH}$ {{ return 200 {now}; }}"
         );
         Ok(Self { http, https, _process: start_nginx(program, dir, connections, &server, https)? })
     }
 }
 
-pub(super) struct Exporter {
+pub(crate) struct Exporter {
     address: SocketAddr,
     process: Process,
 }
 
 impl Exporter {
-    pub(super) fn start(program: &Path, dir: &Path) -> Result<Self> {
+    pub(crate) fn start(program: &Path, dir: &Path) -> Result<Self> {
         let (address, config) = (free_address(), dir.join("blackbox.yml"));
         // The exporter cannot compute an age, so it only looks for a number.
         let http =
@@ -108,7 +118,7 @@ impl Exporter {
     }
 
     /// Has the URL probed for some time, as fast as possible. Returns the exporter's processor time per probe.
-    pub(super) fn probe(&self, url: &str, time: Duration) -> Result<Duration> {
+    pub(crate) fn probe(&self, url: &str, time: Duration) -> Result<Duration> {
         let (address, route): (_, Arc<str>) = (self.address, format!("/probe?target={url}").into());
         let cpu = || cpu_seconds(&Path::new("/proc").join(self.process.id().to_string()));
         let before = cpu()?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::{MAX_AGE, Options, PATH};
+use super::{Options, config_sections};
 use crate::figures::print_target;
 use crate::followers::{FollowerProcess, wait_for_first_turns};
 use crate::process::{Round, SuperProcess};
@@ -18,15 +18,11 @@ struct Measurement {
 
 /// `port` is that of the followers' services. Returns whether all targets were met.
 pub(super) fn run(options: &Options, port: u16, dir: &Path) -> Result<bool> {
-    let checks = format!(
-        "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.0/8\"]\n\n[policy.check]\n\
-         component = \"builtin:check-http\"\nconfig = {{ path = \"{PATH}\", max_age = \"{MAX_AGE}\" }}\n"
-    );
     let mut without_checks = vec![("off", None, "")];
     without_checks.extend(options.baseline.as_deref().map(|binary| ("baseline", Some(binary), "")));
     println!("\na super with {} real followers, share of one core", options.members);
     let off = measure(options, &without_checks, port, dir)?;
-    let enforced = measure(options, &[("enforce", None, &checks)], port, dir)?;
+    let enforced = measure(options, &[("enforce", None, &config_sections())], port, dir)?;
     let mut met = true;
     if let [off, baseline] = off.as_slice() {
         // Two supers of the same release differ by a few percent.
