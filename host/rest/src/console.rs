@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use api::problem::{Code, Problem};
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use kernel::Digest;
 use net::listen::proxy::ForwardedRequest;
@@ -68,11 +68,14 @@ const FILES: &[(&str, &str)] = embed![
     "parts/explanation.js",
     "parts/fields.js",
     "parts/form.js",
+    "parts/health.js",
     "parts/incident.js",
     "parts/navigation.js",
     "parts/node-actions.js",
+    "parts/node-folds.js",
     "parts/node-picker.js",
     "parts/objection.js",
+    "parts/page-actions.js",
     "parts/payments.js",
     "parts/payout.js",
     "parts/policy-actions.js",
@@ -83,14 +86,15 @@ const FILES: &[(&str, &str)] = embed![
     "parts/sign-in.js",
     "parts/strip.js",
     "parts/table.js",
+    "screens/activity.js",
     "screens/bootstrap.js",
     "screens/changes.js",
     "screens/follower.js",
     "screens/group.js",
     "screens/invitations.js",
+    "screens/lists.js",
     "screens/maintenance.js",
     "screens/my-nodes.js",
-    "screens/network.js",
     "screens/node.js",
     "screens/nodes.js",
     "screens/objections.js",
@@ -103,6 +107,7 @@ const FILES: &[(&str, &str)] = embed![
     "screens/records.js",
     "screens/settings.js",
     "screens/statements.js",
+    "screens/status.js",
     "screens/validator.js",
     "vendor/LICENSES.txt",
     "vendor/noble.js",
@@ -177,14 +182,11 @@ pub async fn file(uri: Uri, known: IfNoneMatch) -> Result<Response, Problem> {
 
 fn respond(content_type: &'static str, tag: &Tag, known: &IfNoneMatch, body: impl IntoResponse) -> Response {
     let headers = [
-        (header::ETAG, tag.as_str()),
+        (header::CONTENT_TYPE, content_type),
         // Browsers store the files but check their tags, so an upgrade shows at the next visit.
         (header::CACHE_CONTROL, "no-cache"),
         (header::CONTENT_SECURITY_POLICY, SECURITY_POLICY),
         (header::REFERRER_POLICY, "same-origin"),
     ];
-    if known.has(tag) {
-        return (StatusCode::NOT_MODIFIED, headers).into_response();
-    }
-    (headers, [(header::CONTENT_TYPE, content_type)], body).into_response()
+    tag.respond(known, (headers, body).into_response())
 }

@@ -5,6 +5,7 @@ mod checks;
 mod history;
 mod owners;
 mod tab;
+mod visitors;
 
 use std::path::Path;
 
@@ -71,9 +72,10 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
     let (follower, validator) = (api_of(api, "follower-1"), api_of(api, "validator-1"));
     let node = format!("nodes/{}", node_field(api, "follower-1", "node"));
     for (api, screen, selector, text) in [
-        (api, "", ".chart", "Unknown"),
-        (api, "nodes", ROW, "validator-4"),
-        (api, &node, "#explanation", "follower-1 is"),
+        (api, "", ".health", "nodes are up"),
+        (api, "activity", ".chart", "Unknown"),
+        (api, "nodes?role=validator", ROW, "validator-4"),
+        (api, &node, ".stat", "Uptime"),
         (api, "policies/reward", ".card", "points_per_round"),
         (api, "policies/check", ".card", "/lastsync"),
         (api, "pool", "td", "follower-1"),
@@ -94,19 +96,20 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
 
 fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.open(api, "nodes?sort=-name");
-    tab.see("[aria-rowindex='2']", "validator-4");
+    tab.see("[aria-rowindex='2']", "follower-3");
     tab.click("[role=columnheader] button", "Node");
     tab.see("[aria-rowindex='2']", "follower-1");
     tab.press("/", "/");
     tab.call("Input.insertText", &json!({ "text": "follower-2" }));
-    tab.see(".page-head", "1 of 8 nodes");
+    tab.see(".page-head", "1 of 3 nodes");
     tab.click(&format!("{ROW} a"), "follower-2");
+    tab.unfold("Latest rounds");
     tab.wait_for("(document.querySelector('.strip button + button').focus(), true)");
     tab.press("ArrowLeft", "");
     tab.press("Enter", "\r");
     let first_round = find_member(api, "follower-2").unwrap()["joined_round"].as_u64().unwrap_or(0) + 1;
     tab.wait_for(&format!("Number(location.hash.split('round=')[1]) >= {first_round}"));
-    tab.see("h2", "Explanation of round");
+    tab.see("h3", "Explanation of round");
 }
 
 fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
@@ -233,7 +236,8 @@ fn console_shows_a_ban_live_and_reconnects() {
     wait_for_round(&site.api, 1);
     tab.open(&site.api, "");
     tab.see(".health", "The network has no nodes");
-    tab.see(".notice", "No follower has joined yet");
+    tab.click("header nav a", "Activity");
+    tab.see(".notice", "No node has joined yet");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
     let _follower = start_after_a_failing_health_command(&mut tab, &follower);
     tab.open(&site.api, "nodes");
@@ -256,12 +260,15 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.see(".notice", MARKUP);
     tab.assert_no_problems(&["net::ERR_"]);
     tab.open(&site.api, "");
+    tab.see("tr", "follower-1banned");
+    tab.open(&site.api, "activity");
     tab.see("td", MARKUP);
     tab.click("header button", "Sign in");
     tab.sign_in(&admin_token(&site.folder.join("data")));
     tab.click("button", "Lift…");
     tab.confirm("follower-1", "a mistake");
     tab.click("td a", "follower-1");
+    tab.unfold("Changes of standing");
     tab.see("td", "banned → good");
 
     // A tab in the background closes its stream.
@@ -304,7 +311,7 @@ fn console_shows_faults_of_a_policy_and_a_missing_leader() {
     tab.assert_no_problems(&[]);
 
     demo.type_line("partition super-1");
-    tab.see(".notice", "This super has no working leader");
+    tab.see(".notice", "The data on this page may be old");
     tab.open(&api, "");
     tab.see(".health .plain", "The state of the network is unknown");
 }

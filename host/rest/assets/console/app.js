@@ -19,23 +19,25 @@ const group = (name, sections) => sections.map((section) => ({ ...section, group
 const SECTIONS = {
   super: [
     ...group("Watch", [
-      { path: "", title: "Network", screen: "network", bar: "always" },
+      { path: "", title: "Status", screen: "status", bar: "always" },
       { path: "nodes", title: "Nodes", screen: "nodes", detail: "node", bar: "always" },
-      { path: "pool", title: "Pool", screen: "pool", bar: "wide" },
+      { path: "activity", title: "Activity", screen: "activity", bar: "always" },
+      { path: "pool", title: "Pool", screen: "pool", bar: "operators" },
+      { path: "lists", title: "Lists", screen: "lists" },
       { path: "supers", title: "Supers", screen: "group" },
       RECORDS,
     ]),
     ...group("Owners", [
-      { path: "my-nodes", title: "My nodes", screen: "my-nodes", bar: "always" },
+      { path: "my-nodes", title: "My nodes", screen: "my-nodes", bar: "wide" },
       { path: "payouts", title: "Payouts", screen: "payouts", detail: "payout" },
       { path: "objections", title: "Objections", screen: "objections" },
       { path: "maintenance", title: "Maintenance", screen: "maintenance" },
       { path: "statements", title: "Statements", screen: "statements" },
     ]),
     ...group("Rules", [
-      { path: "policies", title: "Policies", screen: "policies", detail: "policies", bar: "wide" },
-      { path: "settings", title: "Settings", screen: "settings", bar: "wide" },
-      { path: "changes", title: "Changes", screen: "changes", bar: "wide" },
+      { path: "policies", title: "Policies", screen: "policies", detail: "policies", bar: "operators" },
+      { path: "settings", title: "Settings", screen: "settings", bar: "operators" },
+      { path: "changes", title: "Changes", screen: "changes", bar: "operators" },
     ]),
     ...group("Access", [
       { path: "invitations", title: "Invitations", screen: "invitations", isListed: isSignedIn },
@@ -46,6 +48,8 @@ const SECTIONS = {
   validator: [{ path: "", title: "Validator", screen: "validator" }, RECORDS],
   bootstrap: [{ path: "", title: "Directory", screen: "bootstrap" }],
 };
+/** The screens that an owner's token can read in a private network. */
+const OWN_SCREENS = ["my-nodes", "nodes", "node"];
 
 function Screen({ file, ...props }) {
   const module = useResource(file, { load: () => import(`./screens/${file}.js`), gapMs: Infinity });
@@ -67,18 +71,27 @@ function App({ role, name }) {
   const { path, item, query } = useStore(route);
   const node = useStore(status);
   const cluster = node.data?.cluster;
-  const start = isOwnOnly(useStore(session)) ? "my-nodes" : "";
+  const who = useStore(session);
+  const start = isOwnOnly(who) ? "my-nodes" : "";
   const section = SECTIONS[role].find((section) => section.path === (path || start));
   const file = item ? section?.detail : section?.screen;
-  const title = [node.error && "Offline", useStore(pageTitle) || section?.title, name || role, "pingward"];
+  // Visitors of a network need not know which of its supers answers them.
+  const shownName = role === "super" && !who?.role ? "" : name || role;
+  const title = [node.error && "Offline", useStore(pageTitle) || section?.title, shownName, "pingward"];
   useEffect(() => {
     document.title = title.filter(Boolean).join(" · ");
   }, title);
-  // The key discards a screen's data when the cluster is restored or created again.
-  const content = file
-    ? html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} />`
-    : html`<${Page} title="Not found"><p>A ${role} has no such screen. <a href="#/">Go to the first one.</a></p><//>`;
-  return html`<${Shell} role=${role} name=${name} sections=${SECTIONS[role]} current=${section}>${content}<//>`;
+  function content() {
+    if (!file) return html`<${Page} title="Not found"><p>A ${role} has no such screen. <a href="#/">Go to the first one.</a></p><//>`;
+    if (isOwnOnly(who) && !OWN_SCREENS.includes(file)) {
+      return html`<${Page} title=${section.title}>
+        <p>This network is private, and your token shows only <a href="#/my-nodes">your own nodes</a>.</p>
+      <//>`;
+    }
+    // The key discards a screen's data when the cluster is restored or created again.
+    return html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} />`;
+  }
+  return html`<${Shell} role=${role} name=${shownName} sections=${SECTIONS[role]} current=${section}>${content()}<//>`;
 }
 
 const root = document.getElementById("app");

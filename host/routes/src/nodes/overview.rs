@@ -48,8 +48,6 @@ pub struct NodeNotUp {
     pub name: Option<String>,
     /// `down`, `doubtful`, `maintenance` or `out`.
     pub condition: Cow<'static, str>,
-    /// What the supers saw, as in the list of nodes.
-    pub observation: Cow<'static, str>,
     /// Whether it has a ban that is not over.
     pub banned: bool,
     /// What failed, as it follows the node's name; null if nothing did, as in a ban by an operator.
@@ -125,12 +123,11 @@ impl Tally {
     fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
         let describe = |node: &NodeId| {
             let member = state.members.get(node)?;
-            let (facts, checks) = (state.facts_of(member), observations.with_service(node, state).checks);
+            let checks = observations.with_service(node, state).checks;
             Some(NodeNotUp {
                 node: node.to_string(),
                 name: non_empty(&member.profile.name),
-                condition: facts.condition.name().into(),
-                observation: facts.observation.name().into(),
+                condition: state.facts_of(member).condition.name().into(),
                 banned: member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
                 last_served_ms: state.last_served_ms(member),

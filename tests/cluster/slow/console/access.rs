@@ -61,6 +61,7 @@ fn console_of_a_closed_network_follows_roles_and_approvals() {
     tab.sign_in(&network.auditor);
     tab.see(".identity", "annauditor");
     tab.see("[role=status]", "Live");
+    tab.click("header nav a", "Activity");
     tab.see(".page-head", "The network is closed");
 
     let follower = Site::of_follower(folder.path(), "follower-1", &network.site);
@@ -101,6 +102,7 @@ fn switch_to(tab: &mut Tab, token: &str) {
 fn a_download_sends_the_token(tab: &mut Tab, network: &Network, key: &str, folder: &Path) {
     tab.open(&network.site.api, &format!("nodes/{key}"));
     tab.call("Page.setDownloadBehavior", &json!({ "behavior": "allow", "downloadPath": folder }));
+    tab.unfold("Earnings");
     tab.click("button", "All entries as CSV");
     let file = folder.join(format!("entries-{}.csv", &key[..8]));
     until("the download", || std::fs::read_to_string(&file).ok().filter(|text| text.starts_with("time_utc,")));
@@ -117,7 +119,8 @@ fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
     ] {
         switch_to(tab, token);
         tab.open(&network.site.api, &format!("nodes/{key}"));
-        tab.see("h2", "Keys");
+        tab.unfold("Service");
+        tab.see(".fold p", "Checks are off");
         tab.wait_for(&format!("{ACTIONS} === '{on_node}'"));
         tab.open(&network.site.api, "invitations");
         tab.see(".card", "There is no valid invitation");
@@ -162,11 +165,13 @@ fn only_an_approved_policy_can_be_activated(tab: &mut Tab, network: &Network) {
 
 fn a_replaced_key_leads_to_its_successor(tab: &mut Tab, network: &Network, key: &str, owner: &str) {
     tab.open(&network.site.api, &format!("nodes/{key}"));
+    tab.unfold("Keys");
     tab.see(".facts", owner);
     let next = network.new_key("next.key");
     network.submit(&format!("owner replace-key {key} --owner-key owner.key --new-key next.key"));
     tab.see(".notice", &format!("The key {} was replaced", &key[..8]));
-    tab.see(".page-head", &next);
+    tab.see(".page-head", &next[..8]);
+    tab.unfold("Keys");
     tab.see(".facts", &format!("Former keys{key}"));
     tab.click("a", "Nodes of this owner");
     tab.see(".page-head", "1 of 1 node");
@@ -227,7 +232,7 @@ fn an_operator_invites(tab: &mut Tab, network: &Network, token: &str, folder: &P
     tab.fill("[name=uses]", "2");
     tab.fill("[name=class]", "3");
     tab.press("Enter", "\r");
-    let invitation = confirm_and_copy(tab, "2 followers");
+    let invitation = confirm_and_copy(tab, "2 nodes");
     let _guest = Process::start("guest", folder, &["join", &invitation, "--dir", "guest", "--rest", "127.0.0.1:0"]);
     tab.see("[data-label=Used]", "1 of 2");
     tab.see("[data-label=Terms]", "class 3");
@@ -264,6 +269,12 @@ fn an_owner_reads_in_a_private_network_with_the_key_of_its_node() {
     tab.sign_in(token.trim());
     tab.see(".identity", "own nodes");
     tab.click("main td a", "follower-1");
-    tab.see("main", "Payout address");
+    tab.unfold("Earnings");
+    tab.see(".facts", "Payout address");
+    // This token cannot read whether checks are on, nor any payout.
+    tab.unfold("Service");
+    tab.see(".fold p", "no result of a check");
+    tab.open(&site.api, "payouts/first");
+    tab.see("main p", "your token shows only your own nodes");
     tab.assert_no_problems(&[]);
 }

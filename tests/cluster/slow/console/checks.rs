@@ -87,6 +87,8 @@ pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut
     tab.see("[aria-rowindex='2']", STALE);
     tab.see("[aria-rowindex='2']", "check failed");
     tab.click(&format!("{ROW} a"), "follower-3");
+    tab.unfold("Latest rounds");
+    tab.unfold("Service");
     let reason_and_round_are_shown = |tab: &mut Tab| {
         tab.see(".notice", STALE);
         tab.see("tr:has([data-label=Duration])", &format!("super-1failed{STALE}"));
@@ -107,6 +109,7 @@ pub fn endpoint_is_approved_and_withdrawn(tab: &mut Tab, api: &str, demo: &mut P
     demo.type_line("repair follower-3");
     let declared = node_field(api, "follower-3", "endpoint");
     tab.open(api, &format!("nodes/{}", node_field(api, "follower-3", "node")));
+    tab.unfold("Service");
     tab.click("button", "Approve an endpoint…");
     tab.fill("[name=endpoint]", &format!("{declared}/debian"));
     tab.press("Enter", "\r");

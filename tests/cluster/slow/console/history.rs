@@ -25,6 +25,6 @@ fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
     tab.wait_for("/A payout period needs3[45] d/.test(document.querySelector('main').textContent)");
     tab.see(".card .notice", "Set history.max_bytes = ");
     tab.use_phone();
-    tab.see_without_overflow(&site.api, "", ".notice", "its first rounds cannot be audited");
+    tab.see_without_overflow(&site.api, "activity", ".notice", "its first rounds cannot be audited");
     tab.assert_no_problems(&[]);
 }

@@ -49,6 +49,7 @@ fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, proces
     tab.see(".notice", "f-1 was not connected");
     tab.see(".advice", "Start the node.");
     tab.see(".advice code", "pingward doctor --config node.toml");
+    tab.unfold("Latest rounds");
     tab.click("#explanation summary", "Evidence");
     tab.see("#explanation .recent [data-is=down]", "");
     tab.wait_for(r"!/`|\+x|\dZ/.test(document.querySelector('main').textContent)");
@@ -108,6 +109,7 @@ fn objections_are_answered(tab: &mut Tab, site: &Site, followers: &[Site]) {
     tab.wait_for("document.activeElement.tagName === 'H1'");
     tab.click(".objection:has(.badge.plain) a", "Show the evidence");
     tab.see("h1", "f-3");
+    tab.unfold("1 objection");
     tab.see(".objection q", &answer);
     tab.assert_no_problems(&["status of 4"]);
 }
@@ -117,7 +119,7 @@ fn earnings_are_added_up(tab: &mut Tab, api: &str, folder: &Path) {
     tab.click("header nav a", "My nodes");
     tab.fill("[name=nodes]", "f-3 f-9");
     tab.press("Enter", "\r");
-    tab.see("[role=alert]", "No follower has the name or key f-9");
+    tab.see("[role=alert]", "No node has the name or key f-9");
     tab.fill("[name=nodes]", "f-3, f-4");
     tab.press("Enter", "\r");
     tab.choose("[aria-label=Period]", "12-months");
@@ -171,11 +173,14 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     close(tab);
     tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
     tab.click("dialog button", "Cancel");
-    for screen in ["my-nodes", "nodes/f-3"] {
-        tab.open(&site.api, screen);
-        tab.see("tr:has([href='#/payouts/2027.01'])", address);
-    }
-    tab.see(".stat", "Wallet00 claimed");
+    let payment = "tr:has([href='#/payouts/2027.01'])";
+    tab.open(&site.api, "my-nodes");
+    tab.see(payment, address);
+    tab.open(&site.api, "nodes/f-3");
+    tab.see(".stat", "paid out");
+    tab.unfold("Earnings");
+    tab.see(payment, address);
+    tab.see(".facts", "Claimed0");
     tab.open(&site.api, "changes?topic=points");
     tab.click("td a", "payout");
     tab.see("h1", "Payout 2027.01");
@@ -192,10 +197,10 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
 fn a_retired_node_has_no_standing(tab: &mut Tab, site: &Site, follower: &Site) {
     run_as_owner(follower, &["retire", "--yes"]);
     tab.open(&site.api, "");
-    tab.see(".stat", "1 of 32 banned or gone; not counting 1 retired");
-    tab.see(".bars", "good1probation0warned0suspended0banned2retired1");
+    tab.see(".health", "1 of 3 nodes is up");
+    tab.see("h2", "2 nodes are not up");
     tab.open(&site.api, "nodes/f-2");
-    tab.see(".stat", "Standingretired");
+    tab.see(".stat", "Stateretired");
     tab.wait_for("!document.querySelector('main').textContent.includes('Ban…')");
 }
 
@@ -264,16 +269,12 @@ fn new_screens_fit_a_phone(tab: &mut Tab, api: &str) {
 fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
     tab.open(api, "");
     tab.see(".health .warn", "degraded: 2 of 4 nodes are up.");
-    tab.see(".stat", "2 of 42 banned or gone");
-    tab.see(".u-legend", "Up2Down, banned or left2Doubtful0Maintenance0Unknown0");
-    tab.wait_for(
-        "(document.querySelector('.days input').focus(), document.querySelectorAll('.days .day').length === 90)",
-    );
-    tab.call("Input.dispatchKeyEvent", &json!({ "type": "keyDown", "key": "Home", "windowsVirtualKeyCode": 36 }));
-    tab.see(".days-text", "no data");
+    tab.see("h2", "2 nodes are not up");
+    tab.open(api, "activity");
+    tab.see(".u-legend", "Up2Down or absent2Doubtful0Maintenance0Unknown0");
     tab.open(api, "nodes/f-3");
-    tab.see(".days-text", "banned or left in");
-    tab.click("summary", "Embed a badge");
+    tab.see(".days-text", "absent");
+    tab.unfold("Embed a badge");
     tab.see(".embed code", "/badge.svg)](http://");
     tab.wait_for("document.querySelector('.embed img').naturalWidth > 100");
     tab.open(api, "");

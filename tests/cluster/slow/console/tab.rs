@@ -47,6 +47,12 @@ impl Tab {
         self.wait_for(&format!("({}.click(), true)", element(selector, text)));
     }
 
+    /// Opens a folded part of a node's page.
+    #[track_caller]
+    pub fn unfold(&mut self, title: &str) {
+        self.wait_for(&format!("({}.parentNode.open = true)", element(".fold > summary", title)));
+    }
+
     /// Replaces the text of a field.
     #[track_caller]
     pub fn fill(&mut self, selector: &str, text: &str) {

@@ -3,6 +3,7 @@
 use api::payload::{KeyReplacementPayload, MaintenancePayload, OwnerPayload, RetirementPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use kernel::operator::page::PageChange;
 use kernel::round::guard;
 use kernel::{Command, Leave, Operation};
 use serde_json::{Value, json};
@@ -58,6 +59,36 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     let health = rig.read("/v1/followers/summary").await["health"].take();
     assert_eq!(health["text"], "The network is healthy: 3 of 3 nodes are up.");
     assert_eq!(json!([health["nodes"], health["inactive"]]), json!([5, 2]));
+}
+
+#[tokio::test]
+async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
+    let mut rig = Rig::new().await.with_followers(25).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    assert_eq!(rig.read("/v1/page/nodes").await["groups"], json!([]));
+    for (node, country) in [(1, "DE"), (2, "CH, de, De"), (24, "AT"), (25, "AT")] {
+        rig.decide(Operation::SetLabels { node: key(node).id(), labels: vec![("country".into(), country.into())] })
+            .await;
+    }
+    rig.decide(Operation::SetPage(Box::new(PageChange { group_by: Some("country".into()), ..PageChange::default() })))
+        .await;
+    rig.send::<RetirementPayload>(&[25], json!({ "sequence": 1 })).await.ok();
+    let (down, now_ms): (Vec<u8>, _) = ((2..=23).collect(), rig.group.now_ms());
+    rig.settle_at(&down[1..], now_ms + 1_000).await;
+    rig.settle_at(&down, now_ms + 2_000).await;
+
+    let page = rig.read("/v1/page/nodes").await;
+    assert_eq!(json!([page["not_up"].as_array().unwrap().len(), page["not_up_total"]]), json!([20, 22]));
+    let first = &page["not_up"][0];
+    assert_eq!(json!([first["name"], first["group"], first["banned"]]), json!(["follower-2", "CH, de, De", false]));
+    assert!(first["cause"].is_string() && first["last_served_ms"].is_u64(), "{first}");
+    let counts = |group: &Value| {
+        let all: u64 = group["conditions"].as_object().unwrap().values().filter_map(Value::as_u64).sum();
+        json!([group["value"].as_str().map(str::to_uppercase), group["conditions"]["up"], all])
+    };
+    let groups: Vec<_> = page["groups"].as_array().unwrap().iter().map(counts).collect();
+    assert_eq!(json!(groups), json!([["CH", 0, 1], ["DE", 1, 2], [null, 0, 21], ["AT", 1, 1]]));
 }
 
 #[tokio::test]

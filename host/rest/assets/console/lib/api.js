@@ -22,13 +22,13 @@ export class Problem extends Error {
 
 /** Sends a request, and returns the response if it succeeded. A `signal` replaces the timeout. */
 export async function request(path, { bearer = token.get(), headers, timeoutMs = TIMEOUT_MS, ...options } = {}) {
-  const unreachable = (detail) => ({ code: "unreachable", detail, hint: "Check the node and your connection." });
+  const unreachable = (detail) => ({ code: "unreachable", detail, hint: "Check the server and your connection." });
   const response = await fetch(new URL(path, ROOT), {
     signal: AbortSignal.timeout(timeoutMs),
     ...options,
     headers: { ...headers, ...(bearer && { authorization: `Bearer ${bearer}` }) },
   }).catch(() => {
-    throw new Problem(unreachable("The node does not answer"));
+    throw new Problem(unreachable("The server does not answer"));
   });
   if (response.ok) return response;
   const problem = await response.json().catch(() => null);

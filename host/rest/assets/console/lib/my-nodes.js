@@ -12,7 +12,7 @@ export const encodeSelection = ({ keys, owner }) => (owner ? `owner=${owner}` : 
 /** `parameters` come from an address or from the store. */
 export function decodeSelection(parameters) {
   const { keys = "", owner = "" } = Object.fromEntries(new URLSearchParams(parameters));
-  const words = (text) => [...new Set(text.toLowerCase().match(/[\w-]+/g))];
+  const words = (text) => [...new Set(text.toLowerCase().match(/[\w.-]+/g))];
   return { keys: words(keys), owner: words(owner)[0] ?? "" };
 }
 

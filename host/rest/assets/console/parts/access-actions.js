@@ -39,10 +39,10 @@ const termsFacts = (terms) => ({ Class: terms.class, Owner: code(terms.owner), E
 
 export const invite = {
   label: "Invite",
-  title: "Invite followers",
+  title: "Invite nodes",
   needs: "operator",
   fields: html`
-    <label>Number of followers<input name="uses" type="number" min="1" max=${MAX_USES} defaultValue="1" required /></label>
+    <label>Number of nodes<input name="uses" type="number" min="1" max=${MAX_USES} defaultValue="1" required /></label>
     <${LengthField} label="Valid for" amount="1" unit="days" />
     <${TermsFields} />`,
   async preview(values) {
@@ -55,7 +55,7 @@ export const invite = {
     const directory = JSON.parse(atob(payload));
     const { secret, digest } = createInvitationSecret();
     return {
-      effect: html`<${Facts} of=${{ Admits: count(uses, "follower"), "Valid for": exactDuration(validMs), ...termsFacts(terms) }} />
+      effect: html`<${Facts} of=${{ Admits: count(uses, "node"), "Valid for": exactDuration(validMs), ...termsFacts(terms) }} />
         ${!status.get().data?.closed && html`<p>This network is open, so others can join without an invitation.</p>`}
         ${
           directory.supers.every(({ address }) => LOCAL_ADDRESS.test(address)) &&
@@ -74,7 +74,7 @@ export const invite = {
         if (!expiresMs)
           throw new Problem({ detail: "The invitation has expired or was revoked", hint: "Cancel and start again." });
         return {
-          text: `This token admits ${count(uses, "follower")} until ${time(expiresMs)}.`,
+          text: `This token admits ${count(uses, "node")} until ${time(expiresMs)}.`,
           more: secretView(
             `pingward join ${encodeFollowerToken(directory, secret, expiresMs)}`,
             "The owner runs this command on the new node.",
@@ -122,7 +122,7 @@ export const readmit = (node) => ({
   label: "Admit again",
   title: `Take back the expulsion of ${short(node)}`,
   needs: "admin",
-  preview: () => planAdmission(node, {}, "The node can connect again."),
+  preview: () => planAdmission(node, {}, "The node can return."),
 });
 
 export const addOperator = {

@@ -1,6 +1,6 @@
 // The building blocks of all screens.
 
-import { html, useLayoutEffect } from "../vendor/preact.js";
+import { html, useLayoutEffect, useState } from "../vendor/preact.js";
 import { NONE, capitalize, nodeName } from "../lib/format.js";
 import { pageTitle } from "../lib/router.js";
 
@@ -8,7 +8,7 @@ const TONES = {
   good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted"],
   warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
   severe: ["suspended", "check failed"],
-  bad: ["banned", "expelled", "down", "failed", "refused", "disconnected"],
+  bad: ["banned", "expelled", "down", "absent", "failed", "refused", "disconnected"],
   info: ["probation", "scheduled", "shadow", "staged", "planned", "maintenance"],
   doubt: ["doubtful"],
 };
@@ -19,10 +19,18 @@ export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].in
 export const badge = (word) => (word ? html`<span class="badge ${toneOf(word)}">${word}</span>` : NONE);
 export const connection = (isConnected) => badge(isConnected ? "connected" : "disconnected");
 export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.node}">${nodeName(node)}</a>`;
-/** An expelled or retired node keeps its last standing, which no longer means anything. */
-export const standingOf = (node) => (node.expelled ? "expelled" : node.retired ? "retired" : node.standing);
-const CONDITION_WORDS = { unobserved: "unknown", out: "not pinged" };
-/** A follower, or one of its rounds, in one word. */
+export const listLink = (name) => html`<a href="#/nodes?${new URLSearchParams({ list: name })}">${name}</a>`;
+export const labelLink = (key, value, text = `${key}=${value}`) =>
+  html`<a href="#/nodes?${new URLSearchParams({ label: `${key}=${value}` })}">${text}</a>`;
+/** The words for a node that no longer belongs to the network. */
+export const ENDINGS = ["retired", "expelled", "dropped"];
+/** Such a node keeps its last standing, which no longer means anything. */
+export const standingOf = (node) =>
+  node.expelled ? "expelled" : node.retired ? "retired" : node.list?.dropped ? "dropped" : node.standing;
+/** A label's value can be a list with commas. */
+export const labelValues = (text = "") => text.split(",").map((value) => value.trim()).filter(Boolean);
+const CONDITION_WORDS = { unobserved: "unknown", out: "absent" };
+/** A node, or one of its rounds, in one word. */
 export const conditionOf = ({ condition, observation }) =>
   condition === "down" && observation === "failed_check" ? "check failed" : (CONDITION_WORDS[condition] ?? condition);
 const keepFlag = (part, at) => (at % 2 ? html`<span class="nowrap">${part}</span>` : part);
@@ -50,6 +58,15 @@ export const Card = ({ title, actions, children }) => html`<section class="card"
   <div class="card-head"><h2>${title}</h2><div class="actions">${actions}</div></div>
   ${children}
 </section>`;
+
+/** A card that is closed at first. Its children exist only while it is open, so they read nothing before. */
+export function Fold({ id, title, children }) {
+  const [isOpen, setOpen] = useState(false);
+  return html`<details id=${id} class="fold" onToggle=${(event) => setOpen(event.currentTarget.open)}>
+    <summary><h2>${title}</h2></summary>
+    ${isOpen && html`<div class="stack">${children}</div>`}
+  </details>`;
+}
 
 export const Stat = ({ label, value, note }) => html`<div class="stat">
   <div class="muted">${label}</div><strong>${value}</strong><div class="muted">${note}</div>

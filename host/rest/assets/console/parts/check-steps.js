@@ -55,7 +55,7 @@ export function CheckSteps({ view, status }) {
       <//>
       <${Step} title="Enforce" isDone=${mode === "enforce"} action=${isSettled && enforce[mode]}>
         ${start("enforce") || "A node is up and paid only if it passes."}
-        ${coming !== "enforce" && " The preview counts the members that this would hit."}
+        ${coming !== "enforce" && " The preview counts the nodes that this would hit."}
       <//>
     </ol>
     ${!isAdmin && mode === "off" && html`<p class="muted">An admin can take these steps after a sign-in.</p>`}

@@ -18,7 +18,7 @@ function Result({ trial }) {
 
 /** `run(node)` returns the super's preview with a `trial`. A preview is inside a form, so this cannot be one. */
 export function CheckTrial({ run }) {
-  const nodes = useResource("v1/nodes?role=follower&connected=true&sort=name&limit=100", { gapMs: Infinity }).data?.nodes ?? [];
+  const nodes = useResource("v1/nodes?role=follower&sort=-uptime_hour_percent&limit=100", { gapMs: Infinity }).data?.nodes ?? [];
   const [typed, setTyped] = useState("");
   const [{ isBusy, trial, error }, setState] = useState({});
   const suggested = nodes.find(({ endpoint }) => endpoint) ?? nodes[0];

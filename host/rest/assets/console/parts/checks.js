@@ -10,7 +10,7 @@ export const CHECK_FAILED = "check failed";
 
 export const MODE_EFFECTS = {
   observe: "Checks are observed: a failed check keeps a node out of the pool, but does not make it down.",
-  enforce: "Checks are enforced: a node is up only if it answers and passes a check.",
+  enforce: "Checks are enforced: a node is up only if it passes a check.",
 };
 
 const EXCUSED = "This failure is excused, so it gives no strike. The explanation says why, and until when.";
@@ -23,9 +23,9 @@ const COLUMNS = {
 };
 
 /** Each super's check in one round. */
-export const CheckTable = ({ checks }) => html`
+export const CheckTable = ({ checks, isListed }) => html`
   <${Table} rows=${checks.supers} columns=${COLUMNS} none="No super checked it in round ${checks.round}." />
-  <p class="muted">As of round ${checks.round}. ${checks.excused ? EXCUSED : MODE_EFFECTS[checks.mode]}</p>`;
+  <p class="muted">As of round ${checks.round}. ${checks.excused ? EXCUSED : !isListed && MODE_EFFECTS[checks.mode]}</p>`;
 
 /** A notice if the checks failed, or if they all ran and none counts. `subject` begins the title. */
 export function checkNotice(checks, subject) {

@@ -1,44 +1,59 @@
-// One bar for each of the last 90 days, for the network and for a node; and the node's badge.
+// One bar for each day, for the network and for a node; and the node's badge.
 
 import { html, useState } from "../vendor/preact.js";
 import { ROOT } from "../lib/api.js";
-import { count, duration, nodeName, number, percent } from "../lib/format.js";
+import { duration, nodeName, percent } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { useResource } from "../lib/resource.js";
 import { session } from "../lib/session.js";
 import { useStore } from "../lib/store.js";
 import { Card, Facts, Loaded, code } from "./basics.js";
 
-// `limits` are the least shares for green and for yellow. A large network always has some nodes down.
-const NETWORK = { limits: [90, 50], unit: "node round" };
-const NODE = { limits: [99, 90], unit: "round" };
+// The least shares for green and for yellow. A large network always has some nodes down.
+const NETWORK_LIMITS = [90, 50];
+const NODE_LIMITS = [99, 90];
 
 /** A day's text names a pause of the supers from this length on, and its bar shows one above `LONG_PAUSE_MS`. */
 const NAMED_PAUSE_MS = 600_000;
 const LONG_PAUSE_MS = 3_600_000;
 
-const list = (counts, phrase) =>
-  Object.entries(counts).flatMap(([word, rounds]) => (rounds > 0 ? phrase(word, number(rounds)) : []));
-const leftOut = ({ maintenance, unknown }) =>
-  list({ "in maintenance": maintenance, "without a result": unknown }, (word, rounds) => `${rounds} ${word}`).join(" and ");
-
-/** The rounds that an uptime doubts or leaves out; empty if there are none. */
-export function uptimeNote(total, unit = NODE.unit) {
-  const doubt = total.suspect > 0 && `${count(total.suspect, `doubtful ${unit}`)} counted as not up`;
-  return [doubt, leftOut(total) && `not counting ${leftOut(total)}`].filter(Boolean).join("; ");
+/** `parts` maps words to numbers of rounds. Returns a phrase for each part that is not empty. */
+function shares(parts, whole, phrase) {
+  const share = (rounds) => (10_000 * rounds < whole ? "under 0.01 %" : percent((100 * rounds) / whole));
+  return Object.entries(parts).flatMap(([word, rounds]) => (rounds > 0 ? phrase(word, share(rounds)) : []));
 }
 
-function describe(day, unit) {
-  const { date, up, down, suspect, out, up_percent: share, longest_pause_ms: pauseMs } = day;
-  const others = list({ down, doubtful: suspect, "banned or left": out }, (word, rounds) => `${word} in ${rounds}`);
+/** What an uptime of `counted` rounds leaves out; empty if that is nothing. */
+function leftOut({ maintenance, unknown }, counted) {
+  const parts = { maintenance, "missing measurements": unknown };
+  const phrases = shares(parts, counted + maintenance + unknown, (word, share) => `${word} (${share} of the time)`);
+  return phrases.length > 0 ? `not counting ${phrases.join(" and ")}` : "";
+}
+
+/** What an uptime doubts or leaves out; empty if that is nothing. */
+export function uptimeNote(total) {
+  const doubt = shares({ doubtful: total.suspect }, total.rounds, (word, share) => `${share} ${word}, counted as not up`);
+  return [...doubt, leftOut(total, total.rounds)].filter(Boolean).join("; ");
+}
+
+function describe(day) {
+  const { date, up, down, suspect, out, maintenance, up_percent: share, longest_pause_ms: pauseMs } = day;
+  const counted = up + down + suspect + out;
+  const others = shares({ down, doubtful: suspect, absent: out }, counted, (word, share) => `${share} ${word}`);
+  const none = maintenance > 0 ? "maintenance" : "no data";
   const parts = [
-    share != null && [`up in ${percent(share)} of ${count(up + down + suspect + out, unit)}`, ...others].join(", "),
-    leftOut(day) && (share == null ? `only ${unit}s that do not count: ${leftOut(day)}` : `not counting ${leftOut(day)}`),
-    pauseMs >= NAMED_PAUSE_MS && `the supers settled no round for ${duration(pauseMs)}`,
+    counted > 0 ? [`${percent(share)} up`, ...others].join(", ") : none,
+    counted > 0 && leftOut(day, counted),
+    pauseMs >= NAMED_PAUSE_MS && `the monitoring paused for ${duration(pauseMs)}`,
   ];
-  const none = unit === NETWORK.unit && day.rounds > 0 ? "no node had served within a day" : "no data";
-  return `${date}: ${parts.filter(Boolean).join("; ") || none}`;
+  return `${date}: ${parts.filter(Boolean).join("; ")}`;
 }
+
+/** The days from the first one that `hasBegun` accepts, and at least today. */
+const since = (days, hasBegun) => days.slice(days.findIndex(hasBegun));
+const networkDays = (days) => since(days, (day) => day.rounds > 0);
+export const nodeDays = (days) =>
+  since(days, ({ up, down, suspect, out, maintenance, unknown }) => up + down + suspect + out + maintenance + unknown > 0);
 
 /** The colour of a day. Only rounds that were surely not up make it yellow or red. */
 function toneOfDay({ up, down, suspect, out, maintenance, unknown, longest_pause_ms: pauseMs }, [good, fair]) {
@@ -52,10 +67,10 @@ function toneOfDay({ up, down, suspect, out, maintenance, unknown, longest_pause
   return isBelow(good, up, counted + maintenance) ? "info" : "good";
 }
 
-function Bars({ days, limits: [good, fair], unit }) {
+function Bars({ days, limits: [good, fair] }) {
   const [selected, select] = useState(null);
   const last = days.length - 1;
-  const text = describe(days[selected ?? last], unit);
+  const text = describe(days[selected] ?? days[last]);
   // The height repeats the colour, for readers who cannot tell the colours apart.
   const bar = (tone, share, isSelected) =>
     html`<i class="day ${tone} ${isSelected ? "selected" : ""}" style=${{ "--share": `${share ?? 0}%` }}></i>`;
@@ -63,6 +78,7 @@ function Bars({ days, limits: [good, fair], unit }) {
     const { left, width } = currentTarget.getBoundingClientRect();
     select(Math.max(0, Math.min(last, Math.floor(((clientX - left) / width) * days.length))));
   }
+  const tones = days.map((day) => toneOfDay(day, [good, fair]));
   const key = [
     ["good", 100, `from ${good} %`],
     ["warn", fair, `from ${fair} %`],
@@ -70,17 +86,17 @@ function Bars({ days, limits: [good, fair], unit }) {
     ["doubt", fair, "doubtful"],
     ["info", 100, "maintenance"],
     ["plain", null, "no data"],
-  ];
+  ].filter(([tone], at) => at < 3 || tones.includes(tone));
   // The slider is not visible. It serves keyboards and screen readers.
   return html`
     <div>
       <div class="days" onPointerMove=${point} onPointerDown=${point}
         onPointerLeave=${(event) => event.pointerType === "mouse" && select(null)}>
-        ${days.map((day, at) => bar(toneOfDay(day, [good, fair]), day.up_percent, at === selected))}
+        ${days.map((day, at) => bar(tones[at], day.up_percent, at === selected))}
         <input type="range" aria-label="Day" aria-valuetext=${text} max=${last} value=${selected ?? last}
           onInput=${(event) => select(Number(event.target.value))} />
       </div>
-      <div class="legend days-axis"><span>${days[0].date}</span><span>today (UTC)</span></div>
+      <div class="legend days-axis"><span>${last > 0 && days[0].date}</span><span>today (UTC)</span></div>
       <p class="days-text">${text}</p>
     </div>
     <div class="legend" aria-hidden="true">${key.map(([tone, share, label]) => html`<span>${bar(tone, share)}${label}</span>`)}</div>`;
@@ -88,22 +104,26 @@ function Bars({ days, limits: [good, fair], unit }) {
 
 export const useDays = (node) => useResource(node ? `v1/nodes/${node.node}/days` : "v1/days", { gapMs: 5_000 });
 
-function Days({ resource, kind, children }) {
-  const sum = resource.data?.total;
-  const note = sum && uptimeNote(sum, kind.unit);
-  const total = sum && html`<span>Uptime <strong>${percent(sum.percent)}</strong> of ${count(sum.rounds, kind.unit)}
-    ${note && html` <span class="muted">(${note})</span>`}</span>`;
-  return html`<${Card} title="Last 90 days" actions=${total}>
-    <${Loaded} from=${resource}>${(data) => html`<${Bars} days=${data.days} ...${kind} />`}<//>
-    ${children}
+/** `trim` selects the days to show. A single day's text has the note on the total already. */
+const Days = ({ resource, trim, limits }) => html`<${Loaded} from=${resource}>
+  ${({ days, total }) => html`
+    <${Bars} days=${trim(days)} limits=${limits} />
+    ${total && uptimeNote(total) && trim(days).length > 1 && html`<p class="muted">All days: ${uptimeNote(total)}.</p>`}`}
+<//>`;
+
+export function NetworkDays() {
+  const resource = useDays();
+  const { days, total } = resource.data ?? {};
+  const uptime = total && html`<span><strong>${percent(total.percent)}</strong> since ${networkDays(days)[0].date}</span>`;
+  return html`<${Card} title="Uptime of the nodes" actions=${uptime}>
+    <${Days} resource=${resource} trim=${networkDays} limits=${NETWORK_LIMITS} />
   <//>`;
 }
 
-export const NetworkDays = () => html`<${Days} resource=${useDays()} kind=${NETWORK}>
-  <p class="muted">A node round is one node in one round, if the node has served within a day. A round is doubtful if the supers may have missed the answer. <a href="#/nodes">Each node</a> has its own bars.</p>
-<//>`;
+export const NodeDays = ({ days }) =>
+  html`<${Card} title="Day by day"><${Days} resource=${days} trim=${nodeDays} limits=${NODE_LIMITS} /><//>`;
 
-function Embed({ node }) {
+export function Embed({ node }) {
   const publicUrl = useStore(status).data?.public_url;
   if (!useStore(session)?.public) return html`<p>This network is private, so other sites cannot show its badges.</p>`;
   const [path, root] = [`v1/nodes/${node.node}/badge.svg`, publicUrl?.replace(/\/?$/, "/") ?? ROOT];
@@ -114,14 +134,5 @@ function Embed({ node }) {
     Markdown: code(`[![${alt}](${image})](${page})`),
     HTML: code(`<a href="${page}"><img src="${image}" alt="${alt}"></a>`),
   };
-  return html`<${Facts} of=${facts} />`;
-}
-
-export function NodeDays({ node, days }) {
-  const [isOpen, setOpen] = useState(false);
-  return html`<${Days} resource=${days} kind=${NODE}>
-    <details class="embed" onToggle=${(event) => setOpen(event.target.open)}>
-      <summary>Embed a badge</summary>${isOpen && html`<${Embed} node=${node} />`}
-    </details>
-  <//>`;
+  return html`<div class="embed"><${Facts} of=${facts} /></div>`;
 }

@@ -4,21 +4,17 @@ import { html, useEffect, useRef } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
 import { time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { setQuery } from "../lib/router.js";
+import { route, setQuery } from "../lib/router.js";
+import { useStore } from "../lib/store.js";
 import { Card, Loaded, code, withCode } from "./basics.js";
 import { CHECK_FAILED } from "./checks.js";
 import { presenceMark } from "./strip.js";
 
-const RECENT = { up: "up", down: "down", failed: CHECK_FAILED, suspect: "doubtful", maintenance: "maintenance", out: "not pinged" };
+const RECENT = { up: "up", down: "down", failed: CHECK_FAILED, suspect: "doubtful", maintenance: "maintenance", out: "absent" };
 
 const READS = /^pingward (explain|objections) /;
 
-const reveal = () => document.getElementById("explanation").focus();
-
-export function explain(round) {
-  setQuery({ round });
-  reveal();
-}
+export const explain = (round) => setQuery({ round });
 
 export const explainButton = (round, label = `Round ${round}`) =>
   html`<button class="link" onClick=${() => explain(round)}>${label}</button>`;
@@ -70,8 +66,8 @@ export function Advice({ advice }) {
     <p>${withCode(text)} ${link?.startsWith("#/") && html`<a href=${link}>Show the ${link.split(/[/?]/)[1]}</a> `}${round && explainButton(round, `Explain round ${round}`)}</p>
     ${command && html`<p>${code(command)}</p>`}
   </li>`;
-  const note =
-    steps.some(({ command }) => command) && html`<span class="muted">Run the commands in the node's folder</span>`;
+  const isLocal = steps.some(({ command }) => command?.includes("--config"));
+  const note = isLocal && html`<span class="muted">Run the commands in the node's folder</span>`;
   return (
     advice.length > 0 &&
     html`<${Card} title="What you can do" actions=${note}><ul class="advice">${steps.map(item)}</ul><//>`
@@ -93,7 +89,7 @@ function Sections({ sections, recent, round, isOpen }) {
   const section = ({ kind, title, time_ms: ms, sentences }) => html`<div key=${kind} class="sentences">
     <h3>${title} ${ms && html`<span class="muted">${time(ms)}</span>`}</h3>${sentences.map(sentence)}
   </div>`;
-  // The node's page has a table of the uptime.
+  // The node's page has the uptime already.
   const summary = sections.filter(({ kind, evidence }) => !evidence && kind !== "uptime");
   return html`<div class="stack">
     <div class="columns">${summary.map(section)}</div>
@@ -106,13 +102,14 @@ function Sections({ sections, recent, round, isOpen }) {
 
 export function Explanation({ from, round }) {
   // A link to the evidence names a round.
-  const isLoaded = Boolean(from.data);
-  useEffect(() => void (round && isLoaded && reveal()), [isLoaded]);
+  const [isLoaded, { query }] = [Boolean(from.data), useStore(route)];
+  useEffect(() => void (round && isLoaded && document.getElementById("explanation").focus()), [isLoaded, query]);
   const reset = round && html`<button onClick=${() => setQuery({ round: "" })}>Explain the current standing</button>`;
   const asOf = from.data && html`<span class="muted">as of round ${from.data.now.round}</span>`;
-  return html`<div id="explanation" tabindex="-1">
-    <${Card} title=${round ? `Explanation of round ${round}` : "Explanation"} actions=${[asOf, reset]}>
-      <${Loaded} from=${from}>${(data) => html`<${Sections} key=${round} ...${data} isOpen=${Boolean(round)} />`}<//>
-    <//>
+  return html`<div id="explanation" class="stack" tabindex="-1">
+    <div class="card-head">
+      <h3>${round ? `Explanation of round ${round}` : "Explanation"}</h3><div class="actions">${asOf}${reset}</div>
+    </div>
+    <${Loaded} from=${from}>${(data) => html`<${Sections} key=${round} ...${data} isOpen=${Boolean(round)} />`}<//>
   </div>`;
 }

@@ -27,18 +27,18 @@ function Menu({ groups, link, isCurrent }) {
 
 /**
  * Sections with a `group` are in a menu, under that name. They are also in the bar if `bar` is `always`, or if it is `wide`
- * and the window is. Sections without a group are only in the bar.
+ * and the window is; `operators` is like `wide` after a sign-in. Sections without a group are only in the bar.
  */
-export function Navigation({ sections, current }) {
+export function Navigation({ sections, current, isSignedIn }) {
   const link = (section, style) => html`
     <a key=${section.path} class=${style} href="#/${section.path}" aria-current=${section === current && "page"}>${section.title}</a>`;
-  const inBar = sections.filter(({ group, bar }) => bar || !group);
+  const inBar = sections.filter(({ group, bar }) => !group || (bar === "operators" ? isSignedIn : bar));
   const groups = Map.groupBy(
     sections.filter(({ group }) => group),
     ({ group }) => group,
   );
   return html`<nav aria-label="Screens">
-    ${inBar.map((section) => link(section, section.bar))}
+    ${inBar.map((section) => link(section, section.bar && section.bar !== "always" ? "wide" : undefined))}
     ${groups.size > 0 && html`<${Menu} groups=${groups} link=${link} isCurrent=${current && !inBar.includes(current)} />`}
   </nav>`;
 }

@@ -44,7 +44,7 @@ export const ban = (node) => ({
     return {
       effect: await describeNode(
         node.node,
-        `This node is neither pinged nor paid for ${length}, until about ${time(trial.until_ms)}.`,
+        `This node is neither checked nor paid for ${length}, until about ${time(trial.until_ms)}.`,
       ),
       async apply(reason, key) {
         const done = await send("POST", "v1/bans", { node: node.node, rounds, reason }, { key });
@@ -63,8 +63,8 @@ export const expel = (node) => ({
     effect: html`
       <${Notice} tone="bad" title="An expulsion does not end"
         hint=${"Only an admin can take it back, by admitting the key. To exclude the node for a while, ban it instead."} />
-      ${await describeNode(node.node, "The node is disconnected, and its key is refused. Its earned points can still be claimed.")}
-      ${!status.get().data?.closed && html`<p>This network is open, so the node can join again with a new key.</p>`}`,
+      ${await describeNode(node.node, "The node leaves the network, and its key is refused. Its earned points can still be claimed.")}
+      ${!status.get().data?.closed && !node.list && html`<p>This network is open, so the node can join again with a new key.</p>`}`,
     async apply(reason, key) {
       const { changed } = await send("POST", `v1/keys/${node.node}/expel`, { reason }, { key });
       return `${nodeName(node)} ${changed ? "is expelled" : "was already expelled"}.`;
@@ -162,15 +162,15 @@ export const acceptLoss = {
   needs: "admin",
   isHarmful: true,
   async preview() {
-    const [{ rounds }, { nodes, next }] = await Promise.all([
+    const [{ rounds }, { not_up: nodes, not_up_total: total }] = await Promise.all([
       get("v1/rounds?limit=1"),
-      get("v1/nodes?role=follower&connected=false&sort=last_answer_ago_ms&limit=100"),
+      get("v1/page/nodes"),
     ]);
     const failed = rounds[0].checks?.mode === "enforce" ? rounds[0].checks.failed : 0;
-    const names = nodes.filter((node) => node.queued).map(nodeName).sort(compareTexts);
+    const names = nodes.filter((node) => node.condition === "doubtful").map(nodeName).sort(compareTexts);
     return {
       effect: html`<p>The ban policy judges all nodes again. ${count(rounds[0].down, "missing node")} can get strikes.</p>
-        ${names.length > 0 && html`<p>Not connected: ${names.join(", ")}${next && " and others"}.</p>`}
+        ${names.length > 0 && html`<p>Not up: ${names.join(", ")}${total > nodes.length && " and others"}.</p>`}
         ${failed > 0 && html`<p>Checks failed for ${count(failed, "node")}. If the check itself is wrong, roll it back instead.</p>`}`,
       async apply(reason, key) {
         const { round, up } = await send("POST", "v1/rounds/accept", { reason }, { key });

@@ -23,11 +23,11 @@ function pick(text, nodes) {
   const found = byKey.length > 0 ? byKey : nodes.filter(({ name }) => name === text);
   if (found.length === 1) return found[0].node;
   if (found.length === 0) {
-    throw new Problem({ detail: `No follower has the name or key ${text}`, hint: "A node's own page shows both." });
+    throw new Problem({ detail: `No node has the name or key ${text}`, hint: "A node's own page shows both." });
   }
   const keys = found.slice(0, 10).map(({ node }) => `\`${short(node)}\``);
   throw new Problem({
-    detail: `Several followers match ${text}`,
+    detail: `Several nodes match ${text}`,
     hint: `Enter the key of yours instead: ${keys.join(", ")}.`,
   });
 }

@@ -2,11 +2,12 @@
 
 import { html } from "../vendor/preact.js";
 import { NONE, number, time } from "../lib/format.js";
+import { isOwnOnly, session } from "../lib/session.js";
 import { badge, code } from "./basics.js";
 import { Table } from "./table.js";
 
 const COLUMNS = {
-  Payout: ({ payout }) => html`<a href="#/payouts/${payout}">${payout}</a>`,
+  Payout: ({ payout }) => (isOwnOnly(session.get()) ? payout : html`<a href="#/payouts/${payout}">${payout}</a>`),
   "Earned until": (row) => time(row.until_ms),
   Nodes: (row) => number(row.nodes),
   Points: (row) => number(row.points),

@@ -20,7 +20,7 @@ const GROUPS = {
 export const priceOf = ({ rate, budget }) => (rate ? `${rate} per point` : budget && `budget of ${budget}`);
 export const cutOffOf = ({ until_ms: ms }) =>
   ms == null ? null : `${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC`;
-const describeShare = ({ members, points }) => `${count(points, "point")} of ${count(members, "member")}`;
+const describeShare = ({ members, points }) => `${count(points, "point")} of ${count(members, "node")}`;
 
 function addressOf({ address, address_change: change, returned }) {
   const mark = (text) => html` <span class="badge warn">${text}</span>`;
@@ -45,7 +45,7 @@ const someRows = (title, rows, total) =>
 
 function Preview({ preview }) {
   const columns = {
-    Members: (group) => GROUPS[group],
+    Nodes: (group) => GROUPS[group],
     Number: (group) => number(preview[group].members),
     Points: (group) => number(preview[group].points),
   };
@@ -92,7 +92,7 @@ export const closePayout = {
       </select>
     </div>
     <label>Decimals of the currency, such as 2 for euros or 18 for ether<input name="decimals" type="number" min="0" max="30" /></label>
-    <label>Minimum: the members of an address with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
+    <label>Minimum: the nodes of an address with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
   async preview(values) {
     const body = readTerms(values);
     const { payout, preview } = await send("POST", "v1/payouts", { ...body, dry_run: true });
@@ -109,7 +109,7 @@ export const closePayout = {
         const confirmed = { ...body, reason, preview_digest: preview.preview_digest ?? undefined };
         const { payout, repeated } = await send("POST", "v1/payouts", confirmed);
         location.hash = `#/payouts/${payout.name}`;
-        return `The payout ${payout.name} ${repeated ? "was already" : "is"} closed, with ${count(payout.points, "point")} for ${count(payout.rows, "member")}.`;
+        return `The payout ${payout.name} ${repeated ? "was already" : "is"} closed, with ${count(payout.points, "point")} for ${count(payout.rows, "node")}.`;
       },
     };
   },

@@ -28,14 +28,14 @@ function ConnectionState({ error }) {
   return html`<span role="status" class="badge ${tone}">${text}</span>`;
 }
 
-function Staleness({ data, error, readMs }) {
+function Staleness({ data, error, readMs, isSignedIn }) {
   if (data && error) {
     const hint = `This page shows data from ${time(readMs)}. It reconnects automatically.`;
     return html`<${Notice} tone="bad" title=${error.message} hint=${hint} />`;
   }
   const isCutOff = data?.role === "super" && (!data.leader || data.alerts?.some(({ code }) => code === "no_majority"));
-  const hint = "Its data may be old, and it accepts no changes.";
-  return isCutOff && html`<${Notice} tone="warn" title="This super has no working leader" hint=${hint} />`;
+  const hint = isSignedIn && "This super has no working leader, so it accepts no changes.";
+  return isCutOff && html`<${Notice} tone="warn" title="The data on this page may be old" hint=${hint} />`;
 }
 
 export function Shell({ role, name, sections, current, children }) {
@@ -47,7 +47,7 @@ export function Shell({ role, name, sections, current, children }) {
     ? html`<${SignInPage} nodeRole=${role} />`
     : html`
       <${RejectionNotice}>${signInButton}<button onClick=${() => rejection.set(null)}>Dismiss</button><//>
-      <${Staleness} ...${node} />${children}`;
+      <${Staleness} ...${node} isSignedIn=${Boolean(who?.role)} />${children}`;
   const isListed = (section) =>
     section === current ||
     (isOwnOnly(who) ? section.path === "my-nodes" : !section.isListed || section.isListed(who));
@@ -56,9 +56,9 @@ export function Shell({ role, name, sections, current, children }) {
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
       <a class="brand" href="#/">
         <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
-        <span><strong>pingward</strong><small>${name || role}</small></span>
+        <span><strong>pingward</strong><small>${name}</small></span>
       </a>
-      <${Navigation} sections=${locked ? [] : sections.filter(isListed)} current=${current} />
+      <${Navigation} sections=${locked ? [] : sections.filter(isListed)} current=${current} isSignedIn=${Boolean(who?.role)} />
       <div class="actions">
         ${!locked && !isOwnOnly(who) && html`<${ConnectionState} error=${node.error} />`}
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
@@ -66,6 +66,6 @@ export function Shell({ role, name, sections, current, children }) {
       </div>
     </header>
     <main tabindex="-1" class=${node.error ? "offline" : ""}>${content}</main>
-    <footer><a href=${new URL("openapi.json", ROOT).href}>Description of this node's API</a></footer>
+    <footer><a href=${new URL("openapi.json", ROOT).href}>Description of the API</a></footer>
     <${Dialogs} />`;
 }

@@ -37,7 +37,7 @@ export function Strip({ rounds, selected, onSelect }) {
   if (rounds.length === 0) return empty("No round has been settled for this node yet.");
   const current = rounds.find(({ round }) => round === (pointed ?? selected)) ?? rounds.at(-1);
   const rare = RARE.filter((word) => rounds.some((round) => conditionOf(round) === word));
-  const presences = ["up", "down", ...rare, "unknown", "not pinged"];
+  const presences = ["up", "down", ...rare, "unknown", "absent"];
   const cell = (round) => html`
     <button key=${round.round} class=${round.suspect ? "suspect" : ""} tabindex=${round === current ? 0 : -1}
       aria-label=${describe(round)} aria-current=${round.round === selected}

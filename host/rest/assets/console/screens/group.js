@@ -72,10 +72,10 @@ export default function Group({ status }) {
     Key: code(status.node),
     Cluster: code(status.cluster),
     "Running for": duration(status.uptime_ms),
-    "Connected followers": number(status.connected),
+    "Connected nodes": number(status.connected),
     Storage: status.storage === "memory" ? "memory: no data survives a restart" : status.storage,
   };
-  return html`<${Page} title="Supers" about="The group that pings the followers and settles the rounds.">
+  return html`<${Page} title="Supers" about="The group that watches the nodes and settles the rounds.">
     ${status.alerts.filter(({ code }) => GROUP_ALERTS.includes(code)).map(alertNotice)}
     ${
       versions.length > 1 &&
@@ -88,7 +88,7 @@ export default function Group({ status }) {
       <${Stat} label="Failures tolerated" value=${number(answering && Math.max(0, answering - majority))} note="before rounds stop" />
       <${Stat} label="Version" value=${versions.join(", ") || status.version} note="protocol ${status.protocol}" />
     </div>
-    <${Card} title="Members" actions=${!isOperator && html`<button onClick=${openSignIn}>Sign in to see the lag</button>`}>
+    <${Card} title="Group" actions=${!isOperator && html`<button onClick=${openSignIn}>Sign in to see the lag</button>`}>
       <${Loaded} from=${isOperator ? group : supers}>
         ${() => html`<${Table} rows=${rows} columns=${columns} none="This super has not joined a group yet." />`}
       <//>

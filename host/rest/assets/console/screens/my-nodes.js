@@ -49,7 +49,7 @@ function amountColumns({ total }) {
 const totalsOf = (columns, earnings) =>
   Object.fromEntries(Object.entries(columns).map(([title, cell]) => [title, cell(earnings)]));
 
-const UPTIME = "Uptime, 90 days";
+const UPTIME = "Uptime";
 /** The uptime takes a request for each node, so longer lists leave it to the nodes' pages. */
 const MAX_SHARES = 50;
 
@@ -65,7 +65,7 @@ function NodeTable({ earnings, states, onRemove }) {
     html`<button class="link" aria-label="Remove ${nodeName(row)}" onClick=${() => onRemove(row.node)}>Remove</button>`;
   const columns = {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
-    Condition: (row) => badge(state(row) && conditionOf(state(row))),
+    State: (row) => badge(state(row) && conditionOf(state(row))),
     Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
     ...(earnings.nodes.length <= MAX_SHARES && {
       [UPTIME]: (row) => (state(row) ? html`<${Uptime} node=${row.node} />` : NONE),
@@ -86,7 +86,7 @@ function NodeTable({ earnings, states, onRemove }) {
     "Balance today": number(sum(earnings.nodes.map((row) => row.earned))),
   };
   return html`<${Table} rows=${earnings.nodes} columns=${columns} total=${total} rowKey=${(row) => row.node}
-    essential=${["Node", "Condition", "Points", "List"]}
+    essential=${["Node", "State", "Points", "List"]}
     numbers=${[UPTIME, ...Object.keys(amounts), "Balance today"]} none="This owner has no nodes." />`;
 }
 
@@ -112,7 +112,7 @@ function Report({ earnings, selection, period, path, onRemove }) {
   ).data?.nodes;
   const states = new Map(listed?.map((node) => [node.node, node]));
   const up = listed?.filter((node) => node.condition === "up").length;
-  const troubled = listed?.filter((node) => !["good", "retired"].includes(standingOf(node))).length;
+  const troubled = listed?.filter((node) => !["good", "retired", "dropped"].includes(standingOf(node))).length;
   const span = [...new Set([period.from, period.to])];
   const csv = html`<${Download} path="${path}&format=csv" name="earnings-${span.join("-to-")}.csv">Download as CSV<//>`;
   const isDoubtful = ["approximate", "incomplete"].includes(status);

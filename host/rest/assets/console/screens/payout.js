@@ -31,7 +31,7 @@ function Rows({ payout }) {
     <${Download} path="${path}?format=csv" name="payout-${payout.name}.csv">Download as CSV<//>`;
   const table = ({ total }) => html`
     <${RowTable} rows=${page.rows} showNode=${nodeLink} none=${search ? "No row matches." : "Nobody was paid."}
-      total=${{ Node: `Paid to ${count(total.members, "member")}`, Points: number(total.points), Amount: total.amount }} />`;
+      total=${{ Node: `Paid to ${count(total.members, "node")}`, Points: number(total.points), Amount: total.amount }} />`;
   return html`<${Card} title="Rows" actions=${actions}><${Loaded} from=${page}>${table}<//>${page.pager}<//>`;
 }
 
@@ -49,9 +49,9 @@ function Content({ payout }) {
   return html`
     <div class="stats">
       <${Stat} label="Points" value=${number(payout.points)} note=${period} />
-      <${Stat} label="Members" value=${number(payout.rows)} note="with a minimum of ${number(payout.minimum)}" />
+      <${Stat} label="Nodes" value=${number(payout.rows)} note="with a minimum of ${number(payout.minimum)}" />
       ${(rate || budget) && html`<${Stat} label=${rate ? "Price per point" : "Budget"} value=${rate ?? budget} note="with ${count(payout.decimals, "decimal")}" />`}
-      ${returned.members > 0 && html`<${Stat} label="Returned points" value=${number(returned.points)} note="of ${count(returned.members, "member")}, for a later payout" />`}
+      ${returned.members > 0 && html`<${Stat} label="Returned points" value=${number(returned.points)} note="of ${count(returned.members, "node")}, for a later payout" />`}
     </div>
     <${Rows} key=${returned.members} payout=${payout} />
     <${Card} title="Export"><${Facts} of=${facts} /><//>`;

@@ -13,7 +13,7 @@ const COLUMNS = {
   Closed: (payout) => time(payout.time_ms),
   "Earned before": (payout) => cutOffOf(payout) ?? NONE,
   Price: (payout) => priceOf(payout) ?? NONE,
-  Members: (payout) => number(payout.rows),
+  Nodes: (payout) => number(payout.rows),
   Points: (payout) => number(payout.points),
   Returned: ({ returned }) => number(returned.points || null),
 };
@@ -28,7 +28,7 @@ export default function Payouts() {
   const about = "A payout moves earned points out, and stores who gets them. pingward sends no money.";
   return html`<${Page} title="Payouts" about=${about} actions=${actionButton(closePayout, "primary")}>
     <${Card} title="Closed payouts" actions=${total > 0 && html`<span class="muted">${number(total)} points paid in all</span>`}>
-      <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Members", "Points", "Returned"]}
+      <${History} path="v1/payouts" field="payouts" limit=${24} columns=${COLUMNS} numbers=${["Nodes", "Points", "Returned"]}
         rowKey=${(payout) => payout.number} none="No payout has been closed yet." />
     <//>
     <${Card} title="For owners"><${Facts} of=${FOR_OWNERS} /><//>

@@ -9,7 +9,7 @@ import { actionButton } from "../parts/dialog.js";
 import { stage } from "../parts/policy-actions.js";
 import { changeSetting, showValue } from "../parts/setting-actions.js";
 
-const VERSIONS = { name: "cluster.accept_versions", meaning: "protocol versions with which followers may join" };
+const VERSIONS = { name: "cluster.accept_versions", meaning: "protocol versions with which nodes may join" };
 
 const inWords = (value, readable) =>
   html`<strong>${showValue(value)}</strong> ${readable && html`<span class="muted">(${readable})</span>`}`;

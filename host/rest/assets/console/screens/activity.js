@@ -1,0 +1,62 @@
+// Rounds, points and bans, and what waits for an operator.
+
+import { html } from "../vendor/preact.js";
+import { count, duration } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
+import { Attention } from "../parts/attention.js";
+import { Bans } from "../parts/bans.js";
+import { Card, Loaded, Page, Select } from "../parts/basics.js";
+import { Chart, meanLine } from "../parts/chart.js";
+import { Figures, Health } from "../parts/health.js";
+
+const BUCKETS = 120;
+/** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
+const STEPS = [1, 3, 18, 72];
+const conditionLine = (label, color, ...names) => ({
+  label,
+  color,
+  value: ({ conditions, rounds }) => names.reduce((sum, name) => sum + conditions[name], 0) / rounds,
+});
+const PRESENCE = [
+  conditionLine("Up", "good", "up"),
+  // A ban or a goodbye takes a node out of the queue. Without those nodes, that would look like a recovery.
+  conditionLine("Down or absent", "bad", "down", "out"),
+  conditionLine("Doubtful", "doubt", "doubtful"),
+  conditionLine("Maintenance", "info", "maintenance"),
+  conditionLine("Unknown", "muted", "unobserved"),
+];
+
+/** Leaves out the buckets from before a long pause of the supers, which would squeeze the others into a corner. */
+const within = (buckets, periodMs) => buckets.filter(({ time_ms: ms }) => !periodMs || buckets.at(-1).time_ms - ms <= 2 * periodMs);
+
+export default function Activity({ status, query }) {
+  const step = STEPS.find((step) => step === Number(query.step)) ?? 1;
+  const series = useResource(`v1/rounds/series?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
+  const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
+  const summary = useResource("v1/followers/summary");
+  const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
+  const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
+    options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
+  const chart = (lines, height) => html`<${Loaded} from=${series}>
+    ${({ buckets }) => html`<${Chart} rows=${within(buckets, step * BUCKETS * roundMs)} lines=${lines} height=${height} />`}
+  <//>`;
+  const sizes = [
+    count(summary.data?.counts.total ?? status.members, "node"),
+    count(status.voters, "super"),
+    count(status.validators, "validator"),
+  ];
+  const closed = status.closed ? ". The network is closed: only invited or admitted nodes can join." : "";
+  const about = status.cluster
+    ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}${closed}`
+    : "Not in a cluster yet";
+  const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
+  return html`<${Page} title="Activity" about=${about}>
+    <${Health} summary=${summary} />
+    <${Attention} status=${status} />
+    <${Figures} status=${status} health=${summary.data?.health} />
+    <${Card} title="Nodes per round" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
+    <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
+    <${Card} title="Bans"><${Bans} status=${status} /><//>
+  <//>`;
+}

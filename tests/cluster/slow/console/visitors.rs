@@ -1,0 +1,115 @@
+//! The first page and a node's page as visitors see them, in a network of listed nodes.
+
+use std::net::Ipv4Addr;
+
+use cluster::kit::{Site, WebServer, request, start_super};
+use serde_json::{Value, json};
+
+use super::tab::Tab;
+use super::{MARKUP, ROW, admin_token};
+
+const CONFIG: &str = "[checks]\nmode = 'enforce'\ntimeout_ms = 250\nallow_networks = ['127.0.0.0/8']\n\
+    [policy.check]\ncomponent = 'builtin:check-http'\nconfig = { contains = 'synced' }\n";
+const NAMES: &str = "[...document.querySelectorAll('[role=rowgroup] a')].map(e => e.textContent).sort().join()";
+
+#[test]
+fn console_shows_a_list_to_visitors() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), CONFIG);
+    let row = |id: &str, page: &'static str, country: &str| {
+        let address = WebServer::with_body(Ipv4Addr::LOCALHOST, "200 OK", page).address;
+        json!({ "url": format!("http://{address}/{id}/"), "id": id, "labels": { "country": country } })
+    };
+    sync(&site, "main", &[row("berlin", "synced", "DE"), row("bonn", "", "DE"), row("basel", "synced", "CH,DE")]);
+    sync(&site, "extra", &[row("paris", "synced", MARKUP)]);
+
+    an_operator_writes_the_page(&mut tab, &site);
+    the_first_page_is_plain(&mut tab, &site.api);
+    a_nodes_page_is_short(&mut tab);
+    nodes_are_filtered(&mut tab, &site.api);
+    tab.assert_no_problems(&[]);
+}
+
+fn sync(site: &Site, list: &str, rows: &[Value]) {
+    let bearer = format!("Bearer {}", admin_token(&site.folder.join("data")));
+    let headers = [("authorization", bearer.as_str()), ("content-type", "application/json")];
+    let body = json!({ "rows": rows, "reason": "our mirrors" }).to_string();
+    let answer = request(&site.api, "PUT", &format!("/v1/lists/{list}"), &headers, body.as_bytes()).unwrap().json;
+    assert_eq!(answer["added"], rows.len(), "{answer}");
+}
+
+fn an_operator_writes_the_page(tab: &mut Tab, site: &Site) {
+    tab.open(&site.api, "");
+    tab.see("h1", "Status of ");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+    tab.see("h2", "For operators");
+    tab.see(".stat", "Points issued");
+    tab.see("header nav > a", "Policies");
+    tab.click("button", "Edit this page…");
+    tab.fill("[name=title]", &format!("Mirrors {MARKUP}"));
+    tab.fill("[name=text]", &format!("Our mirrors.\n{MARKUP}"));
+    tab.fill("[name=notice]", &format!("`Slow` {MARKUP}"));
+    tab.fill("[name=group_by]", "country");
+    tab.press("Enter", "\r");
+    tab.confirm("Group bycountry", "say who we are");
+    tab.click("header button", "Sign out");
+}
+
+fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
+    tab.see("h1", &format!("Mirrors {MARKUP}"));
+    tab.wait_for(&format!(
+        "document.querySelector('p.own-text').innerText === {}",
+        json!(format!("Our mirrors.\n{MARKUP}"))
+    ));
+    tab.see("[aria-label=Notice]", &format!("`Slow` {MARKUP}"));
+    tab.see(".health", "3 of 3 nodes are up");
+    tab.see("h2", "1 node is not up");
+    tab.see("tr", "bonnDEdown Failed its check: the body lacks");
+    tab.see(".groups .warn", "DE2 of 3 up");
+    tab.see(".groups .good", "CH1 of 1 up");
+    tab.see(".groups .good", MARKUP);
+    tab.wait_for("!document.querySelector('main :is(img, b, code, button)')");
+    tab.wait_for(
+        r"!/super|round|follower|standing|validator|points|polic|settings/i.test(document.title + document.body.innerText)",
+    );
+    // The test can run at midnight.
+    tab.wait_for("[1, 2].includes(document.querySelectorAll('.days .day').length)");
+    tab.use_phone();
+    tab.see_without_overflow(api, "", "td", "bonn");
+}
+
+fn a_nodes_page_is_short(tab: &mut Tab) {
+    tab.click("td a", "bonn");
+    tab.see(".notice", "bonn failed its check");
+    tab.see(".advice", "");
+    tab.see(".page-head", "on the list maincountry=DE");
+    tab.see(".stat", "until an owner claims this node");
+    tab.see(".days", "");
+    tab.wait_for("document.documentElement.scrollHeight <= 2 * innerHeight");
+    tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
+
+    tab.wait_for("[...document.querySelectorAll('.fold')].every(fold => (fold.open = true))");
+    tab.see("#explanation", "bonn");
+    tab.see(".facts", "Id in its list");
+    tab.wait_for(r"!/connect|\bping(s|ed)?\b|offline|start the node/i.test(document.querySelector('main').innerText)");
+}
+
+fn nodes_are_filtered(tab: &mut Tab, api: &str) {
+    let see_only = |tab: &mut Tab, names: &str| tab.wait_for(&format!("{NAMES} === '{names}'"));
+    tab.open(api, "");
+    tab.click(".groups a", "DE");
+    see_only(tab, "basel,berlin,bonn");
+    tab.choose("[aria-label='Filter by state']", "not-up");
+    see_only(tab, "bonn");
+    tab.open(api, "lists");
+    tab.see("tr", "main3200");
+    tab.click("td a", "extra");
+    see_only(tab, "paris");
+    tab.see(ROW, MARKUP);
+    tab.choose("[aria-label='Filter by list']", "");
+    tab.choose("[aria-label='Filter by label']", "country");
+    tab.choose("[aria-label='Filter by country']", "CH");
+    see_only(tab, "basel");
+}
