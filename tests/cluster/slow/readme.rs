@@ -1,26 +1,31 @@
-//! Runs every command of the README and the manual, against the cluster of `first-cluster.md`.
+//! Runs every command of the manual, against the cluster of `first-cluster.md`. [`tour`] does so for the README.
 //!
 //! The test reads the fenced blocks of the pages. One shell runs the lines of all `sh` blocks, and `pingward run` lines
 //! run in the background. The settings of `toml` blocks are written to the super's config, and `python` blocks run as
-//! programs. Commands on this repository itself (`cargo run`, `cargo test`, benchmarks) do not run here. Instead, the
-//! test checks that `.ci/run` contains them.
+//! programs. An `output` block must match what the command before it has printed.
+//!
+//! Commands on this repository itself (`cargo run`, `cargo test`, benchmarks) do not run here. Instead, the test
+//! checks that `.ci/run` contains them.
 //!
 //! The pages use pingward's default ports. If the machine allows it, the shell therefore gets its own network
 //! namespace.
 
+mod tour;
+
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cluster::kit::{program, repository, until};
 use rustix::process::Signal;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::manual::{Shell, blocks, in_network_namespace};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[
-    "README.md",
     "host/docs/first-cluster.md",
     "host/docs/access.md",
     "host/docs/explain.md",
@@ -41,6 +46,64 @@ const PAGES: &[&str] = &[
 /// All pages as one text.
 fn pages(repository: &Path) -> String {
     PAGES.iter().map(|page| std::fs::read_to_string(repository.join(page)).unwrap()).collect()
+}
+
+/// A shell in a folder that looks like a checkout of the repository, with `pingward` in its `PATH`.
+struct Sandbox {
+    shell: Shell,
+    /// The parent of the checkout, in which the pages create their folders.
+    folder: TempDir,
+    /// Without network namespaces, only one test at a time can use the default ports.
+    _ports: Option<MutexGuard<'static, ()>>,
+}
+
+impl Sandbox {
+    fn start() -> Self {
+        static PORTS: Mutex<()> = Mutex::new(());
+        let folder = tempfile::tempdir().unwrap();
+        let (checkout, programs) = (folder.path().join("pingward"), folder.path().join("programs"));
+        std::fs::create_dir_all(&checkout).unwrap();
+        std::fs::create_dir_all(&programs).unwrap();
+        symlink(program(), programs.join("pingward")).unwrap();
+        for entry in std::fs::read_dir(repository()).unwrap().map(Result::unwrap) {
+            if entry.file_name() != "target" && entry.file_name() != ".git" {
+                symlink(entry.path(), checkout.join(entry.file_name())).unwrap();
+            }
+        }
+        let mut ports = None;
+        let bash = in_network_namespace(&[], "bash --norc").unwrap_or_else(|| {
+            eprintln!("cannot create a network namespace: pingward's default ports must be free on this machine");
+            ports = Some(PORTS.lock().unwrap_or_else(PoisonError::into_inner));
+            let mut command = Command::new("bash");
+            command.arg("--norc");
+            command
+        });
+        Self { shell: Shell::start(bash, &checkout, &programs), folder, _ports: ports }
+    }
+}
+
+fn without_comment(line: &str) -> &str {
+    line.split_once("  #").map_or(line, |(line, _)| line.trim_end())
+}
+
+fn is_repository_command(line: &str) -> bool {
+    let program = line.split(' ').find(|word| !word.contains('='));
+    program == Some("cargo") && !line.contains("--manifest-path")
+}
+
+/// Checks that `.ci/run` contains a command on this repository.
+fn check_ci_runs(line: &str) {
+    let checks = std::fs::read_to_string(repository().join(".ci/run")).unwrap();
+    // `.ci/run` may use other values for these options, so only the part before them must be the same.
+    let words = [" --count", " --seeds", " --kills"].iter().fold(line, |line, at| line.split(at).next().unwrap());
+    let words = words.replace("cargo run --release --bin bench --", "bench");
+    assert!(checks.contains(&words), "`.ci/run` does not run `{words}`");
+}
+
+/// Whether `printed` has the lines of an `output` block, in their order. In these, `…` stands for any text.
+fn shows(printed: &str, lines: &[String]) -> bool {
+    let mut parts = lines.iter().flat_map(|line| line.split('…'));
+    parts.try_fold(printed, |rest, part| Some(rest.split_once(part.trim())?.1)).is_some()
 }
 
 /// Runs a demo until its policy suspends a follower. Returns its exit code and its output. The duration on the page
@@ -98,6 +161,11 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             let rewards = shell.json("pingward rewards");
             let earned = |row: &Value| row["earned"].as_i64() > Some(0);
             rewards["rewards"].as_array().unwrap().iter().filter(|row| earned(row)).nth(nodes - 1).map(|_| ())
+        });
+    }
+    if line.starts_with("SEQUENCE=") {
+        until("points to claim", || {
+            (shell.json("pingward nodes follower-1")["earned"].as_i64() >= Some(10)).then_some(())
         });
     }
     if line == "pingward status" {
@@ -192,13 +260,14 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward verify all") => &["valid: "],
         _ if line.starts_with("pingward verify") => &["valid: signed by"],
         _ if line.starts_with("pingward record list") => &["sequence", "signed", "14"],
-        _ if line.starts_with("pingward bans lift") => &["lifted: good standing for 1 member"],
+        _ if line.starts_with("pingward bans lift") => &["lifted: good standing for 1 node"],
         _ if line.starts_with("pingward cluster restore") => &["restored lab#"],
         _ if line.starts_with("pingward demo") => &["http://127.0.0.1:", "suspended", "missed 3 rounds in a row"],
         _ if line.contains("/v1/policies/ban/accept") => &["\"slot\":\"ban\""],
         _ if line.contains("/v1/rounds/accept") => &["\"up\":"],
         _ if line.contains("/v1/earnings") => &["\"status\":\"open\"", "follower-1"],
-        _ if line.starts_with("curl") => &["\"round\""],
+        _ if line.contains("after=$NEXT") => &["\"previous\":"],
+        _ if line.contains("/v1/pool") || line.contains("/v1/events") => &["\"round\""],
         _ => &[],
     };
     for words in expected {
@@ -208,27 +277,12 @@ fn check_output(line: &str, printed: &str) {
 
 #[test]
 fn all_commands_in_the_docs_work() {
-    let repository = repository();
-    let page = pages(&repository);
-    let checks = std::fs::read_to_string(repository.join(".ci/run")).unwrap();
-    let sandbox = tempfile::tempdir().unwrap();
-    let (checkout, programs) = (sandbox.path().join("pingward"), sandbox.path().join("programs"));
-    std::fs::create_dir_all(&checkout).unwrap();
-    std::fs::create_dir_all(&programs).unwrap();
-    symlink(program(), programs.join("pingward")).unwrap();
-    for entry in std::fs::read_dir(&repository).unwrap().map(Result::unwrap) {
-        if entry.file_name() != "target" && entry.file_name() != ".git" {
-            symlink(entry.path(), checkout.join(entry.file_name())).unwrap();
-        }
-    }
-    let bash = in_network_namespace(&[], "bash --norc").unwrap_or_else(|| {
-        eprintln!("cannot create a network namespace: pingward's default ports must be free on this machine");
-        let mut command = Command::new("bash");
-        command.arg("--norc");
-        command
-    });
-    let mut shell = Shell::start(bash, &checkout, &programs);
-    let has_curl = shell.run_line("curl --version").0 == 0;
+    let page = pages(&repository());
+    let mut sandbox = Sandbox::start();
+    let (lab, shell) = (sandbox.folder.path().join("lab"), &mut sandbox.shell);
+    let has_api_tools = shell.run_line("type curl jq openssl").0 == 0;
+    // The last command and its output; `None` if it was skipped.
+    let mut last: Option<(String, String)> = None;
     // Whether Rust can compile policies to WebAssembly on this machine.
     let mut has_wasm_target = true;
     let (mut line_count, mut skipped) = (0, Vec::new());
@@ -238,20 +292,20 @@ fn all_commands_in_the_docs_work() {
             "toml" if !block.lines[0].starts_with("[policy.") => {
                 // These are settings of a follower, whose service does not exist here.
                 shell.run_ok("cp follower-1/node.toml follower-1/example.toml");
-                write_config(&sandbox.path().join("lab/follower-1/example.toml"), &block.lines);
+                write_config(&lab.join("follower-1/example.toml"), &block.lines);
                 shell.run_ok("pingward config check follower-1/example.toml");
                 continue;
             }
             "toml" if block.lines.iter().any(|line| line.contains("builtin:")) => {
                 // The later commands expect the default policies.
                 shell.run_ok("cp super-1/node.toml super-1/example.toml");
-                replace_sections(&sandbox.path().join("lab/super-1/example.toml"), &block.lines);
+                replace_sections(&lab.join("super-1/example.toml"), &block.lines);
                 shell.run_ok("pingward config check super-1/example.toml");
                 continue;
             }
             "toml" => {
                 if has_wasm_target {
-                    write_config(&sandbox.path().join("lab/super-1/node.toml"), &block.lines);
+                    write_config(&lab.join("super-1/node.toml"), &block.lines);
                     let _pid = shell.send_signal("super-1", Signal::HUP);
                     until("the policy of the config file", || {
                         let policies = shell.json("pingward policy list");
@@ -261,12 +315,18 @@ fn all_commands_in_the_docs_work() {
                 continue;
             }
             "python" => {
-                std::fs::write(sandbox.path().join("lab/example.py"), block.lines.join("\n")).unwrap();
+                std::fs::write(lab.join("example.py"), block.lines.join("\n")).unwrap();
                 if shell.run_line("python3 -c 'import cryptography'").0 == 0 {
-                    prepare_for(&mut shell, "pingward claim");
+                    prepare_for(shell, "pingward claim");
                     assert!(shell.run_ok("python3 example.py").contains("'paid': "));
                 } else {
                     skipped.push("the example in Python, which needs the package cryptography".into());
+                }
+                continue;
+            }
+            "output" => {
+                if let Some((line, printed)) = &last {
+                    assert!(shows(printed, &block.lines), "`{line}` did not print {:?}:\n{printed}", block.lines);
                 }
                 continue;
             }
@@ -274,23 +334,17 @@ fn all_commands_in_the_docs_work() {
             other => panic!("unknown language `{other}` of a fenced block: handle it here"),
         }
         for line in &block.lines {
-            let line = line.split_once("  #").map_or(line.as_str(), |(line, _)| line.trim_end());
-            let is_repository_command = |line: &str| {
-                let program = line.split(' ').find(|word| !word.contains('='));
-                program == Some("cargo") && !line.contains("--manifest-path")
-            };
+            let line = without_comment(line);
+            last = None;
             if is_repository_command(line) {
-                // `.ci/run` may use other values for these options, so only the part before them must be the same.
-                let words =
-                    [" --count", " --seeds", " --kills"].iter().fold(line, |line, at| line.split(at).next().unwrap());
-                let words = words.replace("cargo run --release --bin bench --", "bench");
-                assert!(checks.contains(&words), "`.ci/run` does not run `{words}`");
+                check_ci_runs(line);
                 continue;
             }
+            let needs_api_tools = line.contains("curl ") || line.starts_with("openssl");
             let needs_target = ["my-ban-rule", "policy rollback", "policy shadow", "policy status"]
                 .iter()
                 .any(|part| line.contains(part));
-            if line.starts_with("curl") && !has_curl || needs_target && !has_wasm_target {
+            if needs_api_tools && !has_api_tools || needs_target && !has_wasm_target {
                 skipped.push(line.to_string());
                 continue;
             }
@@ -299,9 +353,9 @@ fn all_commands_in_the_docs_work() {
                 shell.start_background(line);
                 continue;
             }
-            prepare_for(&mut shell, line);
+            prepare_for(shell, line);
             let (code, printed) =
-                if line.starts_with("pingward demo") { run_demo(&mut shell, line) } else { shell.run_line(line) };
+                if line.starts_with("pingward demo") { run_demo(shell, line) } else { shell.run_line(line) };
             if line.starts_with("pingward policy build") && printed.contains("rustup target add") {
                 has_wasm_target = false;
                 skipped.push(line.to_string());
@@ -309,6 +363,7 @@ fn all_commands_in_the_docs_work() {
             }
             assert_eq!(code, 0, "`{line}` ended with {code}:\n{printed}");
             check_output(line, &printed);
+            last = Some((line.to_string(), printed));
         }
     }
     assert!(line_count > 20, "found only {line_count} commands in the pages");

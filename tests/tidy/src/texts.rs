@@ -1,4 +1,4 @@
-//! Rules for texts: references have a target, the manual stays short, and phrases that are hard to understand are banned.
+//! Rules for texts: references have a target, a newcomer's pages stay short, and obscure phrases are banned.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that fails may panic")]
 
 use std::path::{Path, PathBuf};
@@ -111,16 +111,24 @@ fn links_in_markdown_files_have_a_target() {
 }
 
 #[test]
-fn the_readme_leads_to_every_page_of_the_manual() {
-    let readme = read(&root().join("README.md"));
-    for page in files(&root().join("host/docs"), ".md") {
-        let link = format!("]({})", page.strip_prefix(root()).unwrap().display());
-        assert!(readme.contains(&link), "add {} to the table of readers in README.md", page.display());
+fn the_index_leads_to_every_page_of_the_manual() {
+    let folder = root().join("host/docs");
+    let index = read(&folder.join("README.md"));
+    for page in files(&folder, ".md").iter().filter(|page| !page.ends_with("README.md")) {
+        let link = format!("]({})", page.strip_prefix(&folder).unwrap().display());
+        assert!(index.contains(&link), "add {} to host/docs/README.md", page.display());
     }
 }
 
 #[test]
+fn the_readme_names_the_licence() {
+    assert!(read(&root().join("Cargo.toml")).contains("\nlicense = \"Apache-2.0\"\n"), "update the README's licence");
+    assert!(read(&root().join("README.md")).contains("Apache License 2.0"));
+}
+
+#[test]
 fn a_newcomers_path_is_short() {
+    /// About a quarter of an hour, at 160 words a minute.
     const MOST_WORDS: usize = 2_400;
     let pages = ["README.md", "host/docs/concepts.md", "host/docs/first-cluster.md"];
     // The same count as that of `wc -w`.
