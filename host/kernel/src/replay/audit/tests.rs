@@ -18,6 +18,7 @@ use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{Genesis, ProtocolVersion, Settings, Signature, Standing};
 
 mod cluster;
+mod listed;
 mod payouts;
 
 use cluster::{Available, Cluster, signed_by, validator};

@@ -3,8 +3,8 @@
 use super::*;
 
 /// Counts misses in its memory, and bans for the third one.
-const BAN: &str = "keeps:3,5";
-const REWARD: &str = "flat:10";
+pub(super) const BAN: &str = "keeps:3,5";
+pub(super) const REWARD: &str = "flat:10";
 
 /// Provides the policies, or fails to.
 pub(super) struct Available(pub bool);
@@ -36,8 +36,12 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Two supers, four members and four validators after two rounds. Every second round gets a statement.
     pub(super) fn at_level(level: FeatureLevel) -> Self {
+        Self::with_settings(level, Settings::default())
+    }
+
+    pub(super) fn with_settings(level: FeatureLevel, settings: Settings) -> Self {
         let mut cluster = Self::default();
-        let settings = Settings { statement_rounds: 2, ..Settings::default() };
+        let settings = Settings { statement_rounds: 2, ..settings };
         cluster.accept(testing::create(testing::creation(row(0).holder.node, settings, 0)));
         cluster.accept(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }));
         cluster.start_term();
