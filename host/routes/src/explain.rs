@@ -1,5 +1,6 @@
 //! Explains the decisions about a member. [`stored`] reads history, this file builds the JSON, [`sentences`],
-//! [`facts`], [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do.
+//! [`facts`], [`situation`] and [`checks`] put it into words, and [`advice`] says what the owner can do. [`listed`]
+//! has the words and the advice for members without a follower.
 //!
 //! Invariants: every cause that is named was recorded by the settlement. No past state is rebuilt, so an old round
 //! takes no longer than a new one. The state is never locked while the disk is read.
@@ -7,6 +8,7 @@
 mod advice;
 mod checks;
 mod facts;
+mod listed;
 pub(crate) mod route;
 mod sentences;
 mod situation;
@@ -19,8 +21,8 @@ use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    Cause, CauseKind, FaultView, FormerKey, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
-    RoundSummary, name_of, non_empty, nonzero_round,
+    Cause, CauseKind, FaultView, FormerKey, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
+    ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -116,7 +118,12 @@ struct Background {
     /// Whether the thresholds are later than the ban policy wants.
     is_delayed_by_guardrail: bool,
     is_outdated: bool,
+    /// Whether a failed check makes the member down. That of a listed member always does.
     enforces_checks: bool,
+    /// Whether checks are on, and their slot has a component.
+    has_check: bool,
+    /// Whether the member was listed in the explained round. A follower may have taken it over since.
+    was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
     is_missing_despite_ban: bool,
     has_points: bool,
@@ -184,9 +191,17 @@ pub fn explain(
         is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
         is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
-        enforces_checks: state.check_mode() == CheckMode::Enforce,
+        enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
+        has_check: state.check_mode() != CheckMode::Off && state.active(Slot::Check).is_some(),
+        // A round whose settlement is deleted has neither facts nor sightings.
+        was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
+            Some(grounds) => grounds.facts & fact::LISTED != 0,
+            None => member.is_listed(),
+        },
         has_points: member.hot.earned.0 > 0,
-        lacks_payout_address: state.makes_payouts() && state.accepted_address(&member).is_none(),
+        lacks_payout_address: state.makes_payouts()
+            && !member.is_unclaimed()
+            && state.accepted_address(&member).is_none(),
         needs_ethereum: state.needs_ethereum(),
     });
     // The answer of a policy that failed a check is stored, but had no effect.
@@ -194,7 +209,8 @@ pub fn explain(
     let mut explanation = cluster.read_state(|state| {
         let pool_entry = state.pool().into_iter().find(|entry| *entry.node == node);
         let in_pool = (state.check_mode() != CheckMode::Off).then_some(pool_entry.is_some());
-        let endpoint = member.profile.endpoint().filter(|_| in_pool.is_some_and(|in_pool| in_pool || shows_addresses));
+        let shows_endpoint = member.is_listed() || in_pool.is_some_and(|in_pool| in_pool || shows_addresses);
+        let endpoint = member.profile.endpoint().filter(|_| shows_endpoint);
         let pool_return = state.pool_return_round(&member).filter(|_| in_pool == Some(false));
         Explanation {
             node: node.to_string(),
@@ -244,10 +260,11 @@ pub fn explain(
             text: Vec::new(),
         }
     });
-    if !explanation.now.retired && explanation.now.expelled.is_none() {
+    if !explanation.now.retired && explanation.now.expelled.is_none() && !listed::is_left_out(&explanation.now) {
         let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
         let fault = background.fault.or(failed_check);
-        explanation.cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest));
+        explanation.cause =
+            fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(latest, member.is_listed()));
     }
     explanation.advice = advice::all(&explanation, &background);
     explanation.sections = sentences::sections(&explanation, &background);
@@ -256,11 +273,11 @@ pub fn explain(
 }
 
 /// Whether an excuse keeps the next rounds from being misses. An outlook knows only the guard and maintenance, and a
-/// failed check still has its patience after a suspect round.
+/// failed check still has its patience after a suspect round. A goodbye covers only its own round.
 fn delays_misses(latest: RoundFacts) -> bool {
     let Some(excuse) = latest.excuse else { return false };
     latest.observation == Observation::FailedCheck
-        || !matches!(excuse.kind, ExcuseKind::SuspectRound | ExcuseKind::Maintenance)
+        || !matches!(excuse.kind, ExcuseKind::SuspectRound | ExcuseKind::Maintenance | ExcuseKind::Leaving)
 }
 
 /// What failed in the last settled round. No super looks at a banned member, so its fault is that of its ban.
@@ -271,6 +288,9 @@ fn fault_of(
     cause_grounds: Option<&Grounds>,
 ) -> Option<CauseKind> {
     let is_queued = member.hot.queue_state.is_queued();
+    if member.is_listed() && !is_queued {
+        return None;
+    }
     if member.hot.standing == Standing::Banned && !is_queued {
         return CauseKind::of_miss(cause_grounds?);
     }
@@ -362,7 +382,7 @@ fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenV
     SeenView {
         presence: grounds.presence.name().map(Into::into),
         facts: facts.map(|(_, name)| name.into()).collect(),
-        supers: grounds.sightings.iter().map(sighting).collect(),
+        supers: grounds.sightings.iter().filter(|_| grounds.facts & fact::LISTED == 0).map(sighting).collect(),
         checks,
     }
 }
@@ -402,6 +422,7 @@ fn situation_of(
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
+        list: ListMembership::of(member),
         owner: member.owner_key().map(|key| key.to_string()),
         next_key: state.next_key(node).map(|key| key.to_string()),
         payout_address: member.payout_address().map(|address| address.shown(caller.sees_payout_address(node, state))),

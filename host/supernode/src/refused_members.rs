@@ -68,7 +68,7 @@ impl RefusedMembers {
         let (node, Refusals { limit, .. }) = lasting.next()?;
         let name = state.members.get(node).map(|member| member.profile.name.clone()).filter(|name| !name.is_empty());
         let (name, count) = (name.unwrap_or_else(|| node.to_string()), lasting.count() + 1);
-        let members = pluralize(&count, "member finds", "members find");
+        let members = pluralize(&count, "node finds", "nodes find");
         let summary = format!("{members} no place, such as {name}, which is refused at a limit ({limit})");
         let hint = "for a full super, add one, or raise listen.max_followers and the limit of open files; otherwise \
                     raise guardrails.members or the limits beside it";
@@ -105,7 +105,7 @@ mod tests {
             refused.alert(&state).map(|(_, alert)| alert.summary)
         };
         assert_eq!(summary_after(PLACEMENT_ROUNDS - 1), None);
-        let summary = "1 member finds no place, such as b, which is refused at a limit (the super: 6 followers)";
+        let summary = "1 node finds no place, such as b, which is refused at a limit (the super: 6 followers)";
         assert_eq!(summary_after(PLACEMENT_ROUNDS).as_deref(), Some(summary));
         assert_eq!(summary_after(2 * FULL_RETRY_ROUNDS + 1), None);
     }

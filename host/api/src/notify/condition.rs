@@ -45,6 +45,9 @@ pub struct Condition {
     pub payout_address: Option<String>,
     /// Whether the owner has retired the node. Nothing more is reported then.
     pub is_retired: bool,
+    /// Whether the node came from a list, and has been taken off it.
+    #[serde(default)]
+    is_dropped: bool,
     /// Whether a ban explains the node's silence. After the ban, this lasts until the node is observed again.
     is_silenced_by_ban: bool,
 }
@@ -87,6 +90,8 @@ impl Condition {
         let is_excused = is_silenced_by_ban || is_in_maintenance;
         let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
         let offline = match silent_ms {
+            // A listed node has no stream. Its failed checks are reported as a warning.
+            _ if node.list.is_some() => None,
             _ if presence == Presence::Up.name() || node.answered => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
             None if node.last_answer_ago_ms.is_none() && presence == Presence::Down.name() && !is_excused => {
@@ -116,6 +121,7 @@ impl Condition {
             answer,
             payout_address: node.payout_address.clone(),
             is_retired: node.retired,
+            is_dropped: node.list.as_ref().is_some_and(|list| list.dropped),
             is_silenced_by_ban,
         })
     }
@@ -144,6 +150,15 @@ impl Condition {
         if self.is_retired {
             all.extend((!before.is_retired).then(|| subject.retired(None)));
             return all;
+        }
+        if self.is_dropped && !before.is_dropped {
+            all.push(subject.notification(
+                Kind::Alert,
+                "was dropped from its list",
+                Some("it is neither checked nor paid"),
+            ));
+        } else if before.is_dropped && !self.is_dropped {
+            all.push(subject.notification(Kind::Resolved, "is no longer dropped from its list", None));
         }
         match (&before.offline, &self.offline) {
             (None, Some(why)) => all.push(subject.notification(Kind::Offline, "is offline", Some(why))),
@@ -189,6 +204,7 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
+    use crate::view::{CheckView, ListMembership, NodeView};
 
     #[test]
     fn a_warning_is_new_only_with_a_new_cause() {
@@ -207,6 +223,29 @@ mod tests {
         assert!(!warned("no points", &["no_points"]).has_new_warning(&Condition::default()));
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
         assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
+    }
+
+    #[test]
+    fn a_listed_node_is_never_offline_but_its_failed_check_and_its_drop_are_reported() {
+        let mut condition = Condition::default();
+        let mut update = |outcome: &'static str, presence: &'static str, dropped: bool| {
+            let node = NodeView {
+                standing: Some("good".into()),
+                list: Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped }),
+                presence: Some(presence.into()),
+                check: Some(CheckView { outcome: outcome.into(), ..CheckView::default() }),
+                ..NodeView::default()
+            };
+            let next = condition.updated(&NodeDetail { node, ..NodeDetail::default() }, Duration::ZERO).unwrap();
+            let changes = next.changes_since(&condition, Subject { node: NodeId([0; 32]), name: None, time_ms: 0 });
+            condition = next;
+            changes.iter().map(|notification| notification.kind).collect::<Vec<_>>()
+        };
+        assert_eq!(update("passed", "up", false), []);
+        assert_eq!(update("failed", "down", false), [Kind::Warning]);
+        assert_eq!(update("failed", "down", true), [Kind::Alert]);
+        assert_eq!(update("failed", "down", true), []);
+        assert_eq!(update("passed", "up", false), [Kind::Resolved]);
     }
 
     #[test]

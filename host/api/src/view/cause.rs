@@ -121,7 +121,9 @@ impl Cause {
     pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
         let check = checks.and_then(MemberChecks::failure);
-        if member.retirement().is_some() || state.check_key(node).is_err() {
+        // A listed member is out of the queue only by an operator's decision.
+        let is_left_out = member.is_listed() && (member.is_dropped() || !hot.queue_state.is_queued());
+        if member.retirement().is_some() || state.check_key(node).is_err() || is_left_out {
             return None;
         }
         if hot.standing == Standing::Banned {
@@ -135,11 +137,12 @@ impl Cause {
         if kind == CauseKind::NoConnection && hot.queue_state.is_queued() && hot.last_seen.is_none() {
             kind = CauseKind::Silent;
         }
-        Some(Self::new(kind, check).fitted_to(facts))
+        Some(Self::new(kind, check).fitted_to(facts, member.is_listed()))
     }
 
-    /// Replaces the cure if the facts of the round suggest that the owner has nothing to repair.
-    pub fn fitted_to(mut self, facts: RoundFacts) -> Self {
+    /// Replaces the cure if the facts of the round suggest that the owner has nothing to repair, or if the member is listed
+    /// and so has no follower.
+    pub fn fitted_to(mut self, facts: RoundFacts, is_listed: bool) -> Self {
         let cure = if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end the window early, you keep the unused time."
         } else if facts.has_excuse(ExcuseKind::CommonCause) {
@@ -147,6 +150,10 @@ impl Cause {
              when the others do."
         } else if facts.has_excuse(ExcuseKind::OtherSuper) {
             "Check that every super can reach the service, over IPv4 and IPv6."
+        } else if facts.has_excuse(ExcuseKind::NeverPassed) {
+            "Repair the service. If its URL is wrong, ask the operator to correct the list."
+        } else if facts.condition != Condition::Doubtful && is_listed {
+            "Repair the service. The supers check it again in every round."
         } else if facts.condition != Condition::Doubtful {
             return self;
         } else if self.is_failed_check() {

@@ -9,8 +9,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{
-    Cause, FaultView, FormerKey, IncidentView, KeyView, MaintenanceWindow, MemberChecks, MoveView, ReliabilityView,
-    RoundSummary,
+    Cause, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
+    ReliabilityView, RoundSummary,
 };
 
 /// What was seen and decided about a member in a round, and what comes next.
@@ -90,7 +90,7 @@ pub struct Explanation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RoundExcuse {
     /// `no_result`, `leaving`, `reconnecting`, `cut_off`, `outage`, `other_super`, `common_cause`, `patience`,
-    /// `suspect_round` or `maintenance`. Later releases may have other kinds.
+    /// `suspect_round`, `maintenance` or `never_passed`. Later releases may have other kinds.
     pub kind: Cow<'static, str>,
     /// When it applies, as a clause that follows "because". The wording may change.
     pub reason: Cow<'static, str>,
@@ -123,7 +123,7 @@ pub struct SeenView {
     /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`, `failed_check`,
     /// `common_cause`, `rejected`.
     pub facts: Vec<Cow<'static, str>>,
-    /// The observation of each super.
+    /// The ping of each super; empty for a listed member, which gets none.
     pub supers: Vec<SightingView>,
     /// The checks of its service; null if checks were off.
     pub checks: Option<MemberChecks>,
@@ -220,7 +220,10 @@ pub struct Situation {
     pub retired: bool,
     /// When and why an operator expelled its key; null if it is not expelled.
     pub expelled: Option<KeyView>,
-    /// The key that owns its points; null if that is its own key.
+    /// Its row, if it is a listed member, which runs no follower; otherwise null.
+    #[serde(default)]
+    pub list: Option<ListMembership>,
+    /// The key that owns its points; null if that is its own key, or if it is listed and nobody has claimed it.
     pub owner: Option<String>,
     /// The key that replaces its key at the next settlement; null if there is none.
     pub next_key: Option<String>,
@@ -241,7 +244,7 @@ pub struct Situation {
     #[schema(required = true)]
     pub old_in_pool: bool,
     /// Its endpoint as `host:port` with the prefix of paths; null if it has none, if checks are off, or if it is not in the
-    /// pool and addresses are hidden.
+    /// pool and addresses are hidden. A listed member always has its URL here.
     pub endpoint: Option<String>,
     /// The round until which it must keep passing to return to the pool after repeated failures; otherwise null.
     pub pool_return_round: Option<u64>,
@@ -318,12 +321,12 @@ pub struct Advice {
     /// The cause, which stays the same in later releases: `no_connection`, `no_answer`, `late_answer`, `failed_check`,
     /// `invalid_messages`, `silent`, `unjudged`, `unchecked`, `outdated`, `left`, `refused`, `policy`, `operator`,
     /// `recovering`, `banned`, `probation`, `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`,
-    /// `earlier_ban` or `payout_address`.
+    /// `earlier_ban` or `payout_address`. For a listed member also `dropped`, `checks_off`, `unclaimed` and `verify`.
     pub cause: Cow<'static, str>,
     /// Whole sentences, without the command. Their wording may change.
     pub text: String,
     /// The command that does it, to be run in the node's folder; null if there is none. The owner fills in the words in
-    /// capitals.
+    /// capitals. That of a listed member needs no folder.
     pub command: Option<String>,
     /// The page of the console that has more, such as `#/objections`; null if there is none.
     pub link: Option<String>,

@@ -54,7 +54,7 @@ impl From<ConditionCounts> for Conditions {
     }
 }
 
-/// The conditions of the members that are neither retired nor expelled, in the last settled round.
+/// The conditions of the members that are not retired, expelled or dropped from a list, in the last settled round.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MembersByActivity {
     /// The members that have served within a day.
@@ -66,7 +66,7 @@ pub struct MembersByActivity {
 impl MembersByActivity {
     /// Counts a member.
     pub fn add(&mut self, node: &NodeId, member: &Member, state: &State) {
-        if member.retirement().is_some() || state.check_key(node).is_err() {
+        if member.retirement().is_some() || member.is_dropped() || state.check_key(node).is_err() {
             return;
         }
         let condition = state.facts_of(member).condition;
@@ -100,7 +100,7 @@ pub struct NetworkHealth {
     pub text: String,
     /// Why the numbers may be wrong; null if there is no reason.
     pub caveat: Option<String>,
-    /// Number of members that are neither retired nor expelled.
+    /// Number of members that are not retired, expelled or dropped from a list.
     pub nodes: u64,
     /// Number of endpoints in the pool; null unless a check is active.
     pub pool: Option<u64>,

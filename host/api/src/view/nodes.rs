@@ -203,7 +203,9 @@ impl NodeView {
         let (profile, hot) = (&member.profile, &member.hot);
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
         let facts = state.facts_of(member);
-        let shows_source = observation.shows_addresses && !member.is_listed();
+        // A member has neither an address nor a version until its first hello.
+        let has_said_hello = profile.port != 0;
+        let shows_source = observation.shows_addresses && has_said_hello;
         Self {
             node: node.to_string(),
             name: non_empty(&profile.name),
@@ -214,7 +216,7 @@ impl NodeView {
             labels: labels_of(member),
             rest: profile.rest.clone().filter(|_| observation.shows_addresses),
             address: profile.address.clone().filter(|_| observation.shows_addresses),
-            version: (!member.is_listed()).then(|| profile.version.to_string()),
+            version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.name().into()),
             connected: is_connected(member, observation),

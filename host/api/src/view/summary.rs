@@ -56,7 +56,7 @@ pub struct MemberCounts {
     pub up: u64,
     /// In the queue, and down in the last settled round.
     pub down: u64,
-    /// In the queue, and excused in the last settled round, or not observed yet.
+    /// In the queue, and excused in the last settled round; or not observed yet.
     pub unknown: u64,
     /// Banned, even if the last round of the ban is over.
     pub banned: u64,
@@ -66,7 +66,7 @@ pub struct MemberCounts {
     pub expelled: u64,
     /// Out of the queue because of their protocol version.
     pub outdated: u64,
-    /// Out of the queue for another reason, usually a goodbye.
+    /// Out of the queue for another reason, usually a goodbye or the removal from a list.
     pub left: u64,
 }
 
@@ -86,6 +86,7 @@ impl MemberCounts {
             &mut self.banned
         } else {
             match (member.hot.queue_state, member.hot.presence) {
+                (QueueState::Out, _) if state.enters_from_list(node, member) => &mut self.unknown,
                 (QueueState::Out, _) => &mut self.left,
                 (QueueState::OutOutdated, _) => &mut self.outdated,
                 (QueueState::Entering, _) | (_, Presence::Unknown) => &mut self.unknown,
@@ -106,7 +107,7 @@ impl MemberCounts {
             (self.retired, "retired"),
             (self.expelled, "expelled"),
             (self.outdated, "outdated"),
-            (self.left, "left"),
+            (self.left, "absent"),
         ];
         others.into_iter().filter(|(count, _)| *count > 0)
     }

@@ -11,14 +11,41 @@ use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
 
 use super::sentences::{enumerate, label};
-use super::{Background, checks};
+use super::{Background, checks, listed};
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
 
-fn step(cause: &'static str, text: impl Into<String>, command: Option<&str>) -> Advice {
-    let command = command.map(|command| format!("pingward {command} --config node.toml"));
+/// `command` is what follows the name of the program.
+pub(super) fn step(cause: &'static str, text: impl Into<String>, command: Option<String>) -> Advice {
+    let command = command.map(|command| format!("pingward {command}"));
     Advice { cause: cause.into(), text: text.into(), command, link: None, round: None }
+}
+
+/// A command for the folder of a follower.
+fn in_folder(command: &str) -> Option<String> {
+    Some(format!("{command} --config node.toml"))
+}
+
+/// A command that asks a super. The owner of a listed member has no config that names one.
+fn asking(command: &str, explanation: &Explanation) -> Option<String> {
+    if explanation.now.list.is_some() { Some(format!("{command} --api URL")) } else { in_folder(command) }
+}
+
+/// A command that a follower's own key signs. Nobody has the key of a listed member, so its owner key signs.
+fn signed(command: &str, explanation: &Explanation) -> Option<String> {
+    if explanation.now.list.is_none() {
+        return in_folder(command);
+    }
+    asking(&format!("{command} --owner-key FILE --node {}", label(None, &explanation.node)), explanation)
+}
+
+/// A command about the node's points, which the node's own key cannot sign once it has an owner key.
+fn signed_by_owner(command: &str, explanation: &Explanation) -> Option<String> {
+    if explanation.now.list.is_none() && explanation.now.owner.is_some() {
+        return in_folder(&format!("{command} --owner-key FILE"));
+    }
+    signed(command, explanation)
 }
 
 fn linked(advice: Advice, page: &str) -> Advice {
@@ -27,15 +54,15 @@ fn linked(advice: Advice, page: &str) -> Advice {
 
 pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Advice> {
     let now = &explanation.now;
-    // With an owner key, the node's own key cannot sign for its points.
-    let signer = if now.owner.is_some() { " --owner-key FILE" } else { "" };
     let mut all = Vec::new();
-    if now.retired {
+    if let Some(list) = &now.list {
+        all.extend(listed::advice(list, explanation, background));
+    } else if now.retired {
         all.push(step("retired", "Disable the node's service, and keep its key. A new node needs a new key.", None));
     } else if now.expelled.is_some() {
         let text = "Stop the node, unless an admin admits its key again, and claim its points.";
-        let claim = format!("claim --amount all{signer}");
-        all.push(step("expelled", text, background.has_points.then_some(claim.as_str())));
+        let claim = signed_by_owner("claim --amount all", explanation);
+        all.push(step("expelled", text, claim.filter(|_| background.has_points)));
     } else {
         all.extend(cause(explanation, background));
         let is_in_maintenance = background.latest.condition == Condition::Maintenance;
@@ -46,7 +73,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         {
             all.push(repair_service);
         }
-        all.extend(without_result(explanation));
+        all.extend(without_result(explanation, in_folder("doctor")));
         all.extend(way_back(explanation, background));
     }
     all.extend(objections(explanation, background.standing));
@@ -57,7 +84,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         } else {
             "This network makes payouts, and the node has no address for them. Payouts leave its points out."
         };
-        all.push(step("payout_address", text, Some(&format!("owner payout-address ADDRESS{signer}"))));
+        all.push(step("payout_address", text, signed_by_owner("owner payout-address ADDRESS", explanation)));
     }
     all
 }
@@ -71,23 +98,25 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let at_cause = background.cause_grounds.as_ref();
     let was_up_at_cause = at_cause.is_some_and(|grounds| grounds.presence == Presence::Up);
     let earlier_fault = at_cause.and_then(CauseKind::of_miss).filter(|_| !has_served);
+    if background.is_outdated {
+        let text = "The cluster does not accept the node's protocol version. Update it.";
+        return Some(step("outdated", text, in_folder("doctor")));
+    }
+    if let Some(decision) = operators_decision(explanation) {
+        return Some(decision);
+    }
     Some(match background.fault.or(earlier_fault) {
-        _ if background.is_outdated => {
-            step("outdated", "The cluster does not accept the node's protocol version. Update it.", Some("doctor"))
-        }
-        _ if incident.is_some_and(|incident| incident.by_operator) && now.until_ms.is_some() => {
-            step("operator", "An operator made this decision, so no repair ends it. An operator can lift it.", None)
-        }
         _ if now.refused.is_some() => {
             step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
         }
         Some(fault) if background.latest.condition == Condition::Maintenance => {
-            let cure = repair(fault, background).text;
-            linked(step("maintenance", cure, Some("maintenance end")), "maintenance")
+            end_maintenance(repair(fault, background).text, explanation)
         }
-        _ if now.out && standing != Standing::Banned => {
-            step("left", "The node earns nothing until it connects again. Run it, unless it runs already.", Some("run"))
-        }
+        _ if now.out && standing != Standing::Banned => step(
+            "left",
+            "The node earns nothing until it connects again. Run it, unless it runs already.",
+            in_folder("run"),
+        ),
         Some(fault) => repair(fault, background),
         None if was_up_at_cause && incident.is_some_and(|incident| !incident.by_operator) => {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
@@ -97,31 +126,40 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         None if has_served => {
             step("recovering", "The node is up again. Keep it running until its standing is good.", None)
         }
-        None => step("recovering", "Keep the node running, and check that it reaches the supers.", Some("doctor")),
+        None => step("recovering", "Keep the node running, and check that it reaches the supers.", in_folder("doctor")),
     })
 }
 
+/// The advice while a ban or suspension by an operator lasts.
+pub(super) fn operators_decision(explanation: &Explanation) -> Option<Advice> {
+    let now = &explanation.now;
+    let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing)?;
+    let text = "An operator made this decision, so no repair ends it. An operator can lift it.";
+    (incident.by_operator && now.until_ms.is_some()).then(|| step("operator", text, None))
+}
+
+pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice {
+    linked(step("maintenance", cure, signed("maintenance end", explanation)), "maintenance")
+}
+
 fn repair(fault: CauseKind, background: &Background) -> Advice {
-    step(fault.name(), Cause::new(fault, None).fitted_to(background.latest).cure, Some("doctor"))
+    step(fault.name(), Cause::new(fault, None).fitted_to(background.latest, false).cure, in_folder("doctor"))
 }
 
 /// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.
-fn without_result(explanation: &Explanation) -> Option<Advice> {
+/// `test` is the command that tries the service.
+pub(super) fn without_result(explanation: &Explanation, test: Option<String>) -> Option<Advice> {
     let check = explanation.now.checks.as_ref()?.deciding()?;
     if check.outcome != CheckOutcome::Unknown.name() {
         return None;
     }
     // Only the reasons of the super have a name.
     if check.reason.is_some() {
-        return Some(step(
-            "unchecked",
-            "No super could check the service. Tell the operator if that lasts.",
-            Some("doctor"),
-        ));
+        return Some(step("unchecked", "No super could check the service. Tell the operator if that lasts.", test));
     }
     let text = "The service does not pass while its reply permits no judgement. Correct what the check names, such as a \
                 wrong time or clock. If the reply is right, tell the operator.";
-    Some(step("unjudged", text, Some("doctor")))
+    Some(step("unjudged", text, test))
 }
 
 /// How a member gets from a ban or a probation back to good standing.
@@ -131,7 +169,7 @@ fn way_back(explanation: &Explanation, background: &Background) -> Option<Advice
             step("banned", "Keep the node running: it connects when the ban ends, and returns on probation.", None)
         }
         Standing::Banned => {
-            step("banned", "Nothing keeps the node out any more. Run it, unless it runs already.", Some("run"))
+            step("banned", "Nothing keeps the node out any more. Run it, unless it runs already.", in_folder("run"))
         }
         Standing::Probation => {
             step("probation", "Keep the node running. On probation, the ban policy may be stricter.", None)
@@ -146,12 +184,13 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
         let pause = now.may_object_ms.map(|ms| format!(" The next one is possible from {}.", format_utc(ms)));
         let text = format!("The last objection is {status}.{}", pause.unwrap_or_default());
         let command = format!("objections {}", label(None, &explanation.node));
-        all.push(linked(step("objection", text, Some(&command)), "objections"));
+        all.push(linked(step("objection", text, asking(&command, explanation)), "objections"));
     }
     let is_excluded = standing == Standing::Suspended || standing == Standing::Banned && now.until_ms.is_some();
-    if is_excluded && now.may_object && now.expelled.is_none() {
+    let has_signer = now.list.is_none() || now.owner.is_some();
+    if is_excluded && has_signer && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
-        all.push(step("object", text, Some("object --reason TEXT")));
+        all.push(step("object", text, signed("object --reason TEXT", explanation)));
     }
     all
 }
@@ -160,7 +199,7 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
 fn history(explanation: &Explanation) -> Vec<Advice> {
     let see = |cause, text: String, round: u64| {
         let command = format!("explain {} --round {round}", label(None, &explanation.node));
-        Advice { round: Some(round), ..step(cause, text, Some(&command)) }
+        Advice { round: Some(round), ..step(cause, text, asking(&command, explanation)) }
     };
     let mut all = Vec::new();
     let incident = explanation.last_incident.as_ref().map(|incident| incident.round);

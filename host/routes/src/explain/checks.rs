@@ -7,13 +7,13 @@ use kernel::checks::CheckMode;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
 use kernel::settlement::grounds::PingResult;
 
-use super::Background;
 use super::sentences::policy_sentence;
 use super::spans::Sentence;
+use super::{Background, listed};
 
-/// Whether a failed check made the member down.
-pub(super) fn is_enforced(checks: Option<&MemberChecks>) -> bool {
-    checks.is_some_and(|checks| checks.mode == CheckMode::Enforce.name())
+/// Whether a failed check made the member down. That of a listed member does so in any mode.
+pub(super) fn is_enforced(checks: Option<&MemberChecks>, is_listed: bool) -> bool {
+    checks.is_some_and(|checks| is_listed || checks.mode == CheckMode::Enforce.name())
 }
 
 /// Whether the member answered a ping in a round with checks. Its presence alone does not tell.
@@ -27,7 +27,7 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
     let Some(policy) = &explanation.check_policy else {
         return vec!["The slot `check` was empty, so no service was checked.".into()];
     };
-    let mut text = results(checks, is_spared_by_earlier_rules(explanation, background));
+    let mut text = results(checks, background.was_listed, is_spared_by_earlier_rules(explanation, background));
     if let Some(all) = explanation.summary.as_ref().and_then(|summary| summary.checks.as_ref()) {
         text.push(format!("All services: {} passed, {} failed, {} unknown.", all.passed, all.failed, all.unknown));
     }
@@ -43,23 +43,24 @@ fn is_spared_by_earlier_rules(explanation: &Explanation, background: &Background
 /// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
 pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> {
     let now = &explanation.now;
-    let Some(in_pool) = now.in_pool else { return Vec::new() };
+    let endpoint = now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}."));
+    let Some(in_pool) = now.in_pool else { return Vec::from_iter(endpoint) };
     let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
     let mut text = Vec::new();
     // The reason of a policy can promise that the next answer helps.
-    if is_enforced(now.checks.as_ref()) && outcome == Some(Failed) {
+    if now.list.is_none() && is_enforced(now.checks.as_ref(), false) && outcome == Some(Failed) {
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
     text.push(if in_pool { place_in_pool(now) } else { why_not_in_pool(now, standing) }.into());
     text.extend(now.pool_return_round.map(|round| {
         format!("It has failed several times lately, so it returns only if it keeps passing until round {round}.")
     }));
-    text.extend(now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}.")));
+    text.extend(endpoint);
     let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
         Passed => checks.round != explanation.round,
         Failed => explanation.cause.is_none() || standing == Standing::Good && checks.round != explanation.round,
         // The first line has the reason of enforced checks.
-        Unknown => !is_enforced(Some(checks)) || checks.supers.len() > 1,
+        Unknown => !is_enforced(Some(checks), now.list.is_some()) || checks.supers.len() > 1,
     };
     if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
@@ -78,7 +79,7 @@ fn place_in_pool(now: &Situation) -> &'static str {
 }
 
 fn why_not_in_pool(now: &Situation, standing: Standing) -> &'static str {
-    let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out);
+    let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out && !listed::is_left_out(now));
     let Some(checks) = checks else { return "Its service is not in the pool." };
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
     let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
@@ -88,6 +89,10 @@ fn why_not_in_pool(now: &Situation, standing: Standing) -> &'static str {
         Unknown => "Its service is not in the pool, because it has no current pass.",
         Passed if now.pool_return_round.is_some() => "Its service is not in the pool yet.",
         Passed if has_failure => "Its service is not in the pool, because it failed at one of the supers.",
+        Passed if now.list.is_some() => {
+            "Its service is not in the pool. That needs a pass after the last change of its URL, and no maintenance in \
+             the next round."
+        }
         Passed => {
             "Its service is not in the pool. That needs a round in which it passes and answers a ping, after the last \
              change of its endpoint, and no maintenance in the next round."
@@ -102,7 +107,7 @@ pub(super) fn has_failed(explanation: &Explanation) -> bool {
     explanation.now.in_pool.is_some() && latest.is_some_and(|checks| outcome_of(&checks.outcome) == Failed)
 }
 
-fn results(checks: &MemberChecks, is_spared_by_earlier_rules: bool) -> Vec<String> {
+fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: bool) -> Vec<String> {
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
     }
@@ -112,7 +117,7 @@ fn results(checks: &MemberChecks, is_spared_by_earlier_rules: bool) -> Vec<Strin
             "One passed check is enough to pass. A wrong reply at another super can still keep it out of the pool.",
         ),
         Failed if is_spared_by_earlier_rules => Some("The failure gave no strike, by the rules of an earlier release."),
-        Failed if !is_enforced(Some(checks)) => Some(
+        Failed if !is_enforced(Some(checks), was_listed) => Some(
             "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \
              them, and policies can read the result already.",
         ),

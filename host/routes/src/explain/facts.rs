@@ -1,15 +1,18 @@
 //! The first lines of an explanation: what the supers saw in the last round, and its excuse.
 
 use api::view::MemberChecks;
-use api::view::explanation::{Explanation, RoundExcuse};
+use api::view::explanation::{Explanation, RoundExcuse, Situation};
 use kernel::Standing;
 use kernel::round::facts::{Condition, Observation};
 
-use super::Background;
 use super::spans::Sentence;
+use super::{Background, listed};
 
 pub(super) fn opening(name: &str, explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let now = &explanation.now;
+    if let Some(why) = listed::why_unchecked(name, now, background) {
+        return vec![with_last_service(why, now)];
+    }
     let cause = explanation.cause.as_ref().map(|cause| format!("{name} {}.", cause.text));
     if background.latest.observation == Observation::Served {
         let mut text = vec![Sentence::from(format!("{name} served in round {}.", now.round))];
@@ -17,11 +20,7 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
         text.extend(cause.map(Sentence::from));
         return text;
     }
-    let first = Sentence::from(cause.unwrap_or_else(|| without_cause(name, explanation, background)));
-    let mut text = vec![match now.last_served_ms {
-        Some(ms) => first.text(" It last served at ").time(ms).text("."),
-        None => first.text(" It has not served yet."),
-    }];
+    let mut text = vec![with_last_service(cause.unwrap_or_else(|| without_cause(name, explanation, background)), now)];
     if background.latest.condition == Condition::Doubtful {
         text.push("The round is doubtful: the fault may lie with the supers.".into());
     }
@@ -30,6 +29,15 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
         text.push(excuse_end(excuse));
     }
     text
+}
+
+fn with_last_service(first: String, now: &Situation) -> Sentence {
+    let first = Sentence::from(first);
+    match now.last_served_ms {
+        Some(ms) => first.text(" It last served at ").time(ms).text("."),
+        None if now.list.is_some() => first.text(" It has never passed a check."),
+        None => first.text(" It has not served yet."),
+    }
 }
 
 /// The first sentence for a member that did not serve, and of which no fault is known.

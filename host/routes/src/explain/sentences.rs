@@ -15,7 +15,7 @@ use kernel::settlement::judge::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::stored::RecentRound;
-use super::{Background, checks, facts, situation};
+use super::{Background, checks, facts, listed, situation};
 
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
@@ -94,6 +94,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(seen) = &explanation.seen else {
         let why = match (&explanation.summary, explanation.round) {
             (_, 0) => "No round had been settled yet.",
+            (Some(_), _) if background.was_listed => "The node was not in the queue, so it was not checked.",
             (Some(_), _) => "The node was not in the queue, so it was not pinged.",
             (None, _) => "The observations of this round are no longer stored.",
         };
@@ -102,6 +103,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let has_answered = checks::has_answered(seen, background);
     let observation = background.in_round.map(|facts| facts.observation);
     let mut text: Vec<String> = vec![match seen.presence.as_deref() {
+        _ if background.was_listed => listed::seen(seen, observation).into(),
         presence if has_answered && presence == Presence::Down.name() => {
             "The node was down: it answered, but its service failed the check.".into()
         }
@@ -118,7 +120,8 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let pings = seen.supers.iter().zip(&background.pings);
     text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
     if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
-        let what = if seen.checks.is_some() { "It was last up" } else { "Its last answer was" };
+        let what =
+            if seen.checks.is_some() || background.was_listed { "It was last up" } else { "Its last answer was" };
         text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
     let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
@@ -141,11 +144,8 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     }
     if let Some(all) = &explanation.summary {
         text.push(
-            format!(
-                "All members, as the policies got them: {} up, {} down, {} unknown.",
-                all.up, all.down, all.unknown
-            )
-            .into(),
+            format!("All nodes, as the policies got them: {} up, {} down, {} unknown.", all.up, all.down, all.unknown)
+                .into(),
         );
     }
     text
@@ -170,11 +170,21 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     let mut text: Vec<Sentence> = Vec::new();
     let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
     if suspect.is_some() {
-        let causes = cause_words(background.causes, is_enforced(explanation));
+        let causes = cause_words(background.causes, is_enforced(explanation, background));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
-    let excuse = explanation.excuse.as_ref().filter(|excuse| excuse.kind != ExcuseKind::SuspectRound.name());
-    text.extend(excuse.map(|excuse| facts::excuse_reason(explanation.round, excuse)));
+    // Other sentences say more exactly why a round was suspect, and why a node left that said no goodbye.
+    let excuse = explanation.excuse.as_ref().filter(|excuse| match ExcuseKind::parse(&excuse.kind) {
+        Some(ExcuseKind::SuspectRound) => false,
+        Some(ExcuseKind::Leaving) => matches!(departure(explanation, background), Departure::Goodbye),
+        Some(_) | None => true,
+    });
+    let has_no_result = excuse.is_some_and(|excuse| excuse.kind == ExcuseKind::NoResult.name());
+    if background.was_listed && has_no_result && explanation.check_policy.is_none() {
+        text.push(format!("Round {} gave no strike, because no super checked the service.", explanation.round).into());
+    } else {
+        text.extend(excuse.map(|excuse| facts::excuse_reason(explanation.round, excuse)));
+    }
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
@@ -183,10 +193,11 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
             let reason = because(said.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
+            text.extend(listed::kept_suspended(explanation, background));
             text.extend(
                 exceptions
                     .iter()
-                    .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).0)
+                    .filter_map(|exception| exception_sentences(*exception, departure(explanation, background)).0)
                     .map(Sentence::from),
             );
         }
@@ -217,7 +228,9 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Presence::Up.name());
     // A policy that knows nothing of checks says of such a node that it did not answer.
     let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(|seen| checks::has_answered(seen, background));
-    text.push(if lacks_service && points == 0 && part.fault.is_none() {
+    text.push(if let Some(why) = listed::why_unpaid(explanation, background) {
+        why
+    } else if lacks_service && points == 0 && part.fault.is_none() {
         "The node got 0 points, because it passed no check.".into()
     } else {
         format!("The node {verb} {amount}{}", because(reason)).into()
@@ -228,11 +241,17 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(
         exceptions
             .iter()
-            .filter_map(|exception| exception_sentences(*exception, was_expelled(explanation)).1)
+            .filter_map(|exception| exception_sentences(*exception, departure(explanation, background)).1)
             .map(Sentence::from),
     );
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
-        let condition = if is_enforced(explanation) { "answered and passed their check" } else { "answered" };
+        let condition = if background.was_listed {
+            "served"
+        } else if is_enforced(explanation, background) {
+            "answered and passed their check"
+        } else {
+            "answered"
+        };
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
     let is_return = |moved: &MoveView| {
@@ -244,26 +263,50 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text
 }
 
-/// Whether the node was expelled before the round was settled. The settlement records that as a goodbye.
-fn was_expelled(explanation: &Explanation) -> bool {
+/// Why a node left the queue in a round. The settlement records each of these as a goodbye.
+#[derive(Clone, Copy)]
+enum Departure {
+    Goodbye,
+    Expelled,
+    Dropped,
+}
+
+fn departure(explanation: &Explanation, background: &Background) -> Departure {
     let expelled_ms = explanation.now.expelled.as_ref().and_then(|key| key.time_ms);
-    expelled_ms.zip(explanation.summary.as_ref()).is_some_and(|(expelled_ms, round)| expelled_ms <= round.time_ms)
+    if expelled_ms.zip(explanation.summary.as_ref()).is_some_and(|(expelled_ms, round)| expelled_ms <= round.time_ms) {
+        Departure::Expelled
+    } else if background.was_listed {
+        Departure::Dropped
+    } else {
+        Departure::Goodbye
+    }
 }
 
 /// What an exception means for the verdict, and for the points.
-const fn exception_sentences(exception: Exception, was_expelled: bool) -> (Option<&'static str>, Option<&'static str>) {
+const fn exception_sentences(
+    exception: Exception,
+    departure: Departure,
+) -> (Option<&'static str>, Option<&'static str>) {
+    let (was_expelled, was_dropped) =
+        (matches!(departure, Departure::Expelled), matches!(departure, Departure::Dropped));
     match exception {
         Exception::Goodbye if was_expelled => {
             (Some("The verdict had no effect, because an operator had expelled the node."), None)
         }
         Exception::Away if was_expelled => {
-            (None, Some("In its last round, an expelled node is paid only if it answered."))
+            (None, Some("In its last round, an expelled node is paid only if it was up."))
+        }
+        Exception::Goodbye if was_dropped => {
+            (Some("The verdict had no effect, because the node had been dropped from its list."), None)
+        }
+        Exception::Away if was_dropped => {
+            (None, Some("In its last round, a node is paid only if it passed its check."))
         }
         Exception::SuspensionHeld => {
-            (Some("A guardrail held the suspension for an operator, because too many members had been excluded."), None)
+            (Some("A guardrail held the suspension for an operator, because too many nodes had been excluded."), None)
         }
         Exception::BanHeld => {
-            (Some("A guardrail held the ban for an operator, because too many members had been excluded."), None)
+            (Some("A guardrail held the ban for an operator, because too many nodes had been excluded."), None)
         }
         Exception::BanDeferred => {
             (Some("The ban was postponed, because the number of bans per round is limited."), None)
@@ -303,13 +346,12 @@ const fn exception_sentences(exception: Exception, was_expelled: bool) -> (Optio
     }
 }
 
-fn is_enforced(explanation: &Explanation) -> bool {
-    checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()))
+fn is_enforced(explanation: &Explanation, background: &Background) -> bool {
+    checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()), background.was_listed)
 }
 
 fn cause_words(causes: u8, has_enforced_checks: bool) -> String {
-    let missing =
-        if has_enforced_checks { "many members were down at once" } else { "many members were missing at once" };
+    let missing = if has_enforced_checks { "many nodes were down at once" } else { "many nodes were missing at once" };
     let all = [
         (cause::MISSING, missing),
         (cause::LAG, "the supers were late"),
@@ -374,7 +416,7 @@ fn others(others: &OthersHit) -> String {
     };
     let groups = enumerate(counts.into_iter().filter(|(count, _)| *count > 0).map(group));
     if groups.is_empty() {
-        return "No other member was warned, suspended or banned in this round.".into();
+        return "No other node was warned, suspended or banned in this round.".into();
     }
-    format!("Other members in this round: {groups}.")
+    format!("Other nodes in this round: {groups}.")
 }

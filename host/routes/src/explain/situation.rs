@@ -9,7 +9,7 @@ use kernel::round::blame::ExcuseKind;
 
 use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;
-use super::{Background, checks, facts};
+use super::{Background, checks, facts, listed};
 
 /// A standing as it follows "is".
 fn standing_words(standing: &str) -> &str {
@@ -34,12 +34,14 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         if let Some(ms) = time_ms {
             expelled = expelled.text(" at ").time(*ms);
         }
-        let consequence = "Its key cannot connect again. Its earned points can still be claimed.";
+        let effect = if now.list.is_some() { "No super checks it any more." } else { "Its key cannot connect again." };
+        let consequence = format!("{effect} Its earned points can still be claimed.");
         return vec![expelled.text(because(reason.as_ref())), consequence.into()];
     }
     let mut text = facts::opening(&name, explanation, background);
     text.push(format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into());
     text.extend(consequence(now, background.standing));
+    text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
     text.extend(now.refused.as_ref().map(|limit| {
         Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
     }));
@@ -70,13 +72,22 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
 fn consequence(now: &Situation, standing: Standing) -> Option<Sentence> {
     let until =
         |start: &str, (round, ms): (u64, u64)| Sentence::from(format!("{start} round {round}, at about ")).time(ms);
+    let is_listed = now.list.is_some();
+    let unpaid =
+        if is_listed { "It is checked, but gets neither traffic nor pay" } else { "It is pinged but not paid" };
     Some(match (standing, now.until_round.zip(now.until_ms)) {
+        _ if now.retired && is_listed => "Its owner has retired it.".into(),
         _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
         (Standing::Banned, Some(end)) => until("The ban ends after", end).text("."),
+        (Standing::Banned, None) if is_listed => "The ban is over. The node returns on probation.".into(),
+        _ if listed::is_left_out(now) => return None,
         (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
         _ if now.out => "It has left the queue, so it is neither pinged nor paid until it connects again.".into(),
-        (Standing::Suspended, Some(end)) => until("It is pinged but not paid. The earliest return is", end).text("."),
-        (Standing::Suspended, None) => "It is pinged but not paid, until the ban policy ends the suspension.".into(),
+        (Standing::Suspended, Some(end)) => until(&format!("{unpaid}. The earliest return is"), end).text("."),
+        (Standing::Suspended, None) if is_listed => {
+            format!("{unpaid}, until it passes again and the ban policy ends the suspension.").into()
+        }
+        (Standing::Suspended, None) => format!("{unpaid}, until the ban policy ends the suspension.").into(),
         (Standing::Warned, _) => "The warning itself costs no points.".into(),
         _ => {
             let left = pluralize(&now.probation_left?.max(1), "trusted round", "trusted rounds");
@@ -90,7 +101,7 @@ fn suspect_rounds(count: u32) -> Option<Sentence> {
         0 => return None,
         1 => "The last round was suspect, so nobody got a strike in it.".into(),
         _ => Sentence::from(format!(
-            "The last {count} rounds were suspect, so nobody got a strike in them. If many members are gone permanently, \
+            "The last {count} rounds were suspect, so nobody got a strike in them. If many nodes are gone permanently, \
              this lasts until an operator runs "
         ))
         .code("pingward rounds accept")
@@ -118,7 +129,7 @@ fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
     }
     if now.suspect_ahead && now.suspect_rounds == 0 {
         let round = now.round.saturating_add(now.rounds_ahead.into()).saturating_add(1);
-        text.push(format!("{if_away}, too many members would be missing: round {round} would be suspect."));
+        text.push(format!("{if_away}, too many nodes would be missing: round {round} would be suspect."));
     }
     text
 }

@@ -229,7 +229,7 @@ impl Run {
         let is_retired = old.retirement().is_some();
         self.expect(text, "because the owner had retired", is_retired);
         self.expect(text, "an operator had decided", !is_retired && old.hot.is_overridden);
-        self.expect(text, "had said goodbye", !is_retired && !old.hot.is_overridden && !is_judged);
+        self.expect(text, "had said goodbye.", !is_retired && !old.hot.is_overridden && !is_judged);
 
         let has_earlier_ban = is_judged && old.hot.pending_ban.is_some() && verdict != Standing::Banned;
         let wants_ban = is_judged && (verdict == Standing::Banned || has_earlier_ban);
@@ -265,7 +265,10 @@ impl Run {
     }
 
     fn check_others(&self, text: &str, before: &State, node: &NodeId) {
-        let Some(line) = text.lines().find(|line| line.contains("ther member")) else { return };
+        let Some(line) = text.lines().find(|line| line.contains("Other nodes in") || line.contains("No other node"))
+        else {
+            return;
+        };
         for standing in [Standing::Warned, Standing::Suspended, Standing::Banned] {
             let is_hit = |other: &&NodeId| {
                 let [old, new] = [before, &self.cluster.state].map(|state| state.members[*other].hot.standing);

@@ -7,9 +7,10 @@ use axum::http::header;
 use axum::response::IntoResponse;
 use kernel::State as Cluster;
 use kernel::base::format::pluralize;
+use kernel::members::list::is_member_name;
 use kernel::members::{Member, QueueState};
 use kernel::round::facts::Condition;
-use kernel::{Digest, NodeId, Standing, is_name};
+use kernel::{Digest, NodeId, Standing};
 use rest::tag::IfNoneMatch;
 
 use crate::App;
@@ -50,7 +51,7 @@ pub async fn node_badge(
         let is_current = own_trouble(state, has_leader, now_ms).is_none();
         let (word, color) = if is_current { state_field(&node, member, state) } else { ("unknown", YELLOW) };
         // A name has no character that XML interprets.
-        let name = if is_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
+        let name = if is_member_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
         Ok::<_, Problem>((node, name, word, color))
     });
     let (node, name, word, color) = member.await?.body?;
@@ -72,6 +73,12 @@ fn state_field(node: &NodeId, member: &Member, state: &Cluster) -> (&'static str
     if member.retirement().is_some() {
         return ("retired", YELLOW);
     }
+    if member.is_dropped() {
+        return ("dropped", YELLOW);
+    }
+    if state.enters_from_list(node, member) {
+        return ("unknown", YELLOW);
+    }
     let condition = state.facts_of(member).condition;
     match member.ban(state.meta.settled) {
         Some(ban) if !ban.is_over => return ("banned", RED),
@@ -87,7 +94,7 @@ fn state_field(node: &NodeId, member: &Member, state: &Cluster) -> (&'static str
         Condition::Maintenance => ("maintenance", BLUE),
         Condition::Unobserved => ("unknown", YELLOW),
         Condition::Out if member.hot.queue_state == QueueState::OutOutdated => ("outdated", YELLOW),
-        Condition::Out => ("left", YELLOW),
+        Condition::Out => ("absent", YELLOW),
     }
 }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use api::view::{Alert, AlertCode, OldPoolView};
+use kernel::base::format::pluralize;
 use kernel::checks::CheckMode;
 use kernel::checks::failure::CommonCause;
 use kernel::checks::pool::PASS_ROUNDS;
@@ -47,6 +48,8 @@ const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed,
 #[derive(Clone, Debug, Default)]
 pub struct CheckHealth {
     mode: CheckMode,
+    /// Whether the queue has listed members. Their checks count also while checks are only observed.
+    has_listed: bool,
     /// Members by merged outcome in the last round, in the order of [`OUTCOMES`].
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
@@ -75,9 +78,14 @@ impl CheckWatch {
         let lasting = self.problems.iter().filter(|(_, rounds)| *rounds >= LASTING_ROUNDS);
         // A new cluster compiles the component of its config file before its first round.
         let has_begun = state.meta.settled > RoundId(0);
-        let missing = (mode != CheckMode::Off && !has_component && has_begun).then(|| no_component(mode));
+        let listed = state.queued().filter(|(_, member)| member.is_listed()).count();
+        let missing = if mode == CheckMode::Off {
+            (listed > 0).then(|| checks_off(listed, has_component))
+        } else {
+            (!has_component && has_begun).then(|| no_component(mode))
+        };
         let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
-        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
+        CheckHealth { mode, has_listed: listed > 0, members: self.members, pool_members: self.pool_members, alerts }
     }
 
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
@@ -104,8 +112,21 @@ impl CheckWatch {
     }
 }
 
+/// Listed members get no pings, so nothing observes them while checks are off.
+fn checks_off(listed: usize, has_component: bool) -> Alert {
+    let first = if has_component {
+        ""
+    } else {
+        "stage a check with `pingward policy stage check builtin:check-http`, activate it, and "
+    };
+    AlertCode::CheckMissing.alert(
+        format!("checks.mode is off, so nothing checks the {} from lists", pluralize(&listed, "node", "nodes")),
+        format!("{first}run `pingward cluster set checks.mode observe`"),
+    )
+}
+
 fn no_component(mode: CheckMode) -> Alert {
-    let effect = if mode == CheckMode::Enforce { "no member counts as up" } else { "nothing is checked" };
+    let effect = if mode == CheckMode::Enforce { "no node counts as up" } else { "nothing is checked" };
     AlertCode::CheckMissing.alert(
         format!("checks.mode is {mode}, but the slot `check` has no component, so {effect}"),
         "stage one with `pingward policy stage check builtin:check-http` and activate it, or run `pingward cluster set \
@@ -126,10 +147,10 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
     let cures = [
         (
             HostReason::AddressNotAllowed,
-            "if the members are in a private network, add it to `checks.allow_networks` in that super's config, and \
+            "if the nodes are in a private network, add it to `checks.allow_networks` in that super's config, and \
              reload it",
         ),
-        (HostReason::NoRoute, "give that super a route to the members' addresses, also for IPv6"),
+        (HostReason::NoRoute, "give that super a route to the nodes' addresses, also for IPv6"),
         (HostReason::Unresolved, "check that super's resolver, and the names of the approved endpoints"),
         (
             HostReason::Busy,
@@ -152,7 +173,7 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
     let summary =
         format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
     let hint = format!(
-        "{cure}. The results of other supers still count. A member without any result does not pass, gets no strike, and \
+        "{cure}. The results of other supers still count. A node without any result does not pass, gets no strike, and \
          leaves the pool after {PASS_ROUNDS} rounds if others work"
     );
     Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
@@ -183,7 +204,7 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     };
     let has_failed = |at: &usize| columns.get(*at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Failed);
     let hint = if 2 * (0..len).filter(has_failed).filter(passes_at_other_address).count() > failed {
-        "the members connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
+        "the nodes connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
          pass. Owners can serve at both, or set `follower.connect_from`. If they serve at both, check that super's firewall"
     } else {
         "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service"
@@ -237,8 +258,8 @@ fn faults(checks: &CheckReport) -> Option<Alert> {
 
 fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
     AlertCode::PoolEmpty.alert(
-        format!("the pool is empty; members in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
-        "`pingward explain NODE` shows why a member is not in the pool",
+        format!("the pool is empty; nodes in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
+        "`pingward explain NODE` shows why a node is not in the pool",
     )
 }
 
@@ -260,15 +281,16 @@ fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
 }
 
 impl CheckHealth {
-    /// Whether checks are enforced, and more members failed than passed in the last round.
+    /// Whether checks decide who is up, and more members failed than passed in the last round.
     pub fn mostly_fails(&self) -> bool {
-        self.mode == CheckMode::Enforce && self.members.is_some_and(|[passed, failed, _]| failed > passed)
+        (self.mode == CheckMode::Enforce || self.has_listed)
+            && self.members.is_some_and(|[passed, failed, _]| failed > passed)
     }
 
     pub fn add_to(&self, series: &mut Series) {
         let modes = CheckMode::NAMES.map(|name| (name, usize::from(name == self.mode.name())));
         series.add("checks_mode", "1 for the value of the setting checks.mode", gauges("mode", modes));
-        if self.mode == CheckMode::Off {
+        if self.mode == CheckMode::Off && self.alerts.is_empty() {
             return;
         }
         series.add_gauge("pool_members", "Members in the pool after the last round", self.pool_members);

@@ -135,7 +135,7 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     }
     assert_says(&old, &lasting);
     assert_eq!((&old["last_incident"]["round"], causes(&old)), (&json!(4), vec!["no_answer", "banned"]));
-    assert_says(&old, &["Other members in this round: 1 warned.", "The ban is over."]);
+    assert_says(&old, &["Other nodes in this round: 1 warned.", "The ban is over."]);
 }
 
 #[tokio::test]

@@ -1,8 +1,9 @@
 use kernel::checks::failure::Failure;
 use kernel::members::facts::LastSeen;
+use kernel::members::list::rows::{InputRow, prepare};
 use kernel::round::blame::Excuse;
 use kernel::round::facts::RoundFacts;
-use kernel::{Digest, Settings};
+use kernel::{Digest, Operation, Settings};
 
 use super::*;
 use crate::test_cluster::TestCluster;
@@ -46,7 +47,7 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
     assert_eq!(watch.update(&state, Some(&first)).alerts, []);
     assert_eq!(watch.update(&state, Some(&first)).alerts, [], "the same round counts once");
     let health = watch.update(&state, Some(&second));
-    assert_eq!(health.alerts[0].summary, "the pool is empty; members in the last round: 0 passed, 4 failed, 0 unknown");
+    assert_eq!(health.alerts[0].summary, "the pool is empty; nodes in the last round: 0 passed, 4 failed, 0 unknown");
     assert!(health.mostly_fails());
     assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts, []);
 }
@@ -61,6 +62,21 @@ fn an_empty_slot_is_an_alert_only_while_checks_are_on_and_rounds_have_begun() {
         let alerts = CheckWatch::default().update(&state, None).alerts;
         assert_eq!(alerts.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), expected);
     }
+}
+
+#[test]
+fn listed_members_that_nothing_checks_are_an_alert() {
+    let mut cluster = TestCluster::new(Settings::default(), 1);
+    let row = InputRow { url: "http://a.example.org".into(), id: None, labels: Vec::new() };
+    for part in cluster.state.plan_sync("mirrors", prepare(&[row])).unwrap().parts() {
+        assert!(cluster.operate(Operation::ChangeList(part.into())));
+    }
+    cluster.settle(0);
+    let health = CheckWatch::default().update(&cluster.state, None);
+    let [alert] = health.alerts.as_slice() else { panic!("{:?}", health.alerts) };
+    assert_eq!(alert.code, "check_missing");
+    assert_eq!(alert.summary, "checks.mode is off, so nothing checks the 1 node from lists");
+    assert!(alert.hint.contains("policy stage check") && alert.hint.contains("checks.mode observe"), "{}", alert.hint);
 }
 
 #[test]

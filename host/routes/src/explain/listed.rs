@@ -1,0 +1,145 @@
+//! The sentences and the advice for a listed member. It runs no follower, so they name no ping, connection or config file.
+
+use api::view::ListMembership;
+use api::view::explanation::{Advice, Explanation, SeenView, Situation};
+use kernel::Standing;
+use kernel::round::Presence;
+use kernel::round::facts::{Condition, Observation};
+
+use super::advice::{self, step};
+use super::sentences::label;
+use super::spans::Sentence;
+use super::{Background, checks};
+
+/// Whether a member is listed, and dropped or out of the queue. That is an operator's decision, and no fault of its service.
+pub(super) fn is_left_out(now: &Situation) -> bool {
+    now.list.as_ref().is_some_and(|list| list.dropped || now.out)
+}
+
+/// The first line if no super checks the member; `None` if they do, or if it is not listed.
+pub(super) fn why_unchecked(name: &str, now: &Situation, background: &Background) -> Option<String> {
+    let list = now.list.as_ref()?;
+    Some(if now.retired {
+        format!("No super checks {name} any more.")
+    } else if list.dropped {
+        format!("{name} was dropped from its list, so it is neither checked nor paid.")
+    } else if background.standing == Standing::Banned && now.until_ms.is_some() {
+        format!("No super checks {name} during its ban.")
+    } else if now.in_pool.is_none() {
+        format!("No super checks {name}, because checks are off in this network.")
+    } else if !background.has_check {
+        format!("No super checks {name}, because this network has no active check.")
+    } else if now.out {
+        format!("{name} enters the queue when this round ends, and is checked from then on.")
+    } else {
+        return None;
+    })
+}
+
+/// Where the member comes from, and whether it earns.
+pub(super) fn origin(list: &ListMembership, now: &Situation) -> Vec<Sentence> {
+    let mut text = vec![Sentence::from(if list.dropped {
+        format!("It was on the list \"{}\", and gets its history back if it returns before it is forgotten.", list.name)
+    } else {
+        format!("It is on the list \"{}\" and runs no follower, so only the checks of its service count.", list.name)
+    })];
+    if now.owner.is_none() && !list.dropped {
+        text.push("It earns nothing until its owner claims it.".into());
+    }
+    text
+}
+
+/// What the supers saw in the explained round.
+pub(super) fn seen(seen: &SeenView, observation: Option<Observation>) -> &'static str {
+    match observation {
+        _ if seen.presence.as_deref() == Presence::Up.name() => "The node was up: its service passed the check.",
+        _ if seen.presence.as_deref() == Presence::Down.name() => "The node was down: its service failed the check.",
+        Some(Observation::FailedCheck) => "Its service failed the check.",
+        Some(_) | None => "No check of its service had a result. That does not count as a miss.",
+    }
+}
+
+/// Why the member was suspended, although the ban policy asked for another standing.
+pub(super) fn kept_suspended(explanation: &Explanation, background: &Background) -> Option<Sentence> {
+    let verdict = Standing::parse(&explanation.verdict.as_ref().filter(|_| background.was_listed)?.standing)?;
+    let has_served = background.in_round.is_some_and(|facts| facts.observation == Observation::Served);
+    let is_still_suspended =
+        explanation.round == explanation.now.round && background.standing == Standing::Suspended && !has_served;
+    if verdict == Standing::Banned {
+        Some("A policy cannot ban a node from a list. It can suspend the node until its service passes again.".into())
+    } else if is_still_suspended && verdict != Standing::Suspended {
+        Some("A node from a list stays suspended until its service passes again.".into())
+    } else {
+        None
+    }
+}
+
+/// Why the member got no points, if the reward policy was not asked.
+pub(super) fn why_unpaid(explanation: &Explanation, background: &Background) -> Option<Sentence> {
+    if !background.was_listed || explanation.points != Some(0) {
+        return None;
+    }
+    let has_reason = explanation.reward_policy.as_ref().is_some_and(|part| part.reason.is_some());
+    if explanation.now.owner.is_none() {
+        Some("The node got 0 points, because its owner had not claimed it.".into())
+    } else if !has_reason && explanation.round < explanation.now.round {
+        // History does not say when the node was claimed.
+        Some("The node got 0 points. A node from a list earns only once it is claimed and has passed a check.".into())
+    } else {
+        None
+    }
+}
+
+/// The advice about the member's service and standing, and on how to claim it.
+pub(super) fn advice(list: &ListMembership, explanation: &Explanation, background: &Background) -> Vec<Advice> {
+    let now = &explanation.now;
+    if now.retired {
+        return vec![step("retired", "Ask the operator to take the node off the list.", None)];
+    }
+    if now.expelled.is_some() {
+        return vec![step("expelled", "Only an admin can admit the node again.", None)];
+    }
+    if list.dropped {
+        return vec![step("dropped", "If the node should serve, ask the operator to put it back on the list.", None)];
+    }
+    let mut all = Vec::from_iter(cure(explanation, background));
+    if now.owner.is_none() {
+        let text = "To earn points, create an owner key, and serve its public key as the file \
+                    /.well-known/pingward-owner on the node's host.";
+        all.push(step("unclaimed", text, Some("key new owner.key".into())));
+        let text =
+            "Then ask the operator to verify that file with this command. The node needs no follower to be paid.";
+        all.push(step("verify", text, Some(format!("nodes verify {} --api URL", label(None, &explanation.node)))));
+    }
+    all
+}
+
+fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
+    let now = &explanation.now;
+    let try_service = now.endpoint.as_ref().map(|url| {
+        // A shell would expand the brackets of an IPv6 address.
+        if url.contains('[') { format!("check '{url}'") } else { format!("check {url}") }
+    });
+    if let Some(decision) = advice::operators_decision(explanation) {
+        return Some(decision);
+    }
+    if !background.has_check {
+        return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
+    }
+    if let Some(cause) = explanation.cause.as_ref().filter(|_| checks::has_failed(explanation)) {
+        if background.latest.condition == Condition::Maintenance {
+            return Some(advice::end_maintenance(cause.cure.clone(), explanation));
+        }
+        return Some(step("failed_check", cause.cure.clone(), try_service));
+    }
+    advice::without_result(explanation, try_service).or_else(|| match background.standing {
+        Standing::Good => None,
+        Standing::Banned => Some(step("banned", "Keep the service running. The node returns on probation.", None)),
+        Standing::Probation => {
+            Some(step("probation", "Keep the service running. On probation, the ban policy may be stricter.", None))
+        }
+        Standing::Warned | Standing::Suspended => {
+            Some(step("recovering", "Keep the service running until the node's standing is good.", None))
+        }
+    })
+}
