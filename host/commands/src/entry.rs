@@ -197,6 +197,8 @@ mod tests {
             ("nodes sett a", "did you mean `pingward nodes set`?"),
             ("unban a", "`pingward bans lift`"),
             ("logs", "`pingward events`"),
+            ("uptime", "`pingward nodes NODE`"),
+            ("console", "in a browser"),
             ("login", "--token-file"),
             ("payout", "only the program `pingward`"),
             ("earnings --month 2026-11", "--from"),

@@ -1,7 +1,9 @@
-//! Lays out the help of a program: commands in groups by reader, and no line wider than a standard terminal.
+//! Lays out the help of a program. The short help has the common commands, and fits one screen. The long help has all
+//! commands, in groups by reader. No line is wider than a standard terminal.
 
 use anstream::adapter::strip_str;
 use clap::Command;
+use clap::builder::Resettable;
 use clap::builder::styling::Style;
 
 use crate::text::wrap::{text_width, wrap_with_indent};
@@ -11,6 +13,15 @@ pub const WIDTH: usize = 80;
 
 /// A heading and its commands. A program shows those that it has.
 type Group = (&'static str, &'static [&'static str]);
+
+/// The commands of the short help, in the order in which a newcomer meets them.
+const COMMON: Group = (
+    "Common commands",
+    &["demo", "init", "join", "run", "status", "doctor", "nodes", "explain", "earnings", "check", "pool", "policy"],
+);
+
+const HEADING: Style = Style::new().bold().underline();
+const LITERAL: Style = Style::new().bold();
 
 const PROGRAM_GROUPS: &[Group] = &[
     ("Run a node", &["demo", "join", "init", "run", "status", "doctor", "health", "config", "key"]),
@@ -64,32 +75,52 @@ pub(crate) fn is_command(word: &str) -> bool {
 pub(crate) fn arrange(program: Command) -> Command {
     let arrange_inner =
         |command: Command| if command.get_name() == "policy" { group(command, POLICY_GROUPS) } else { command };
-    fit_examples(group(program.mut_subcommands(arrange_inner), PROGRAM_GROUPS)).max_term_width(WIDTH)
+    let program = fit_examples(group(program.mut_subcommands(arrange_inner), PROGRAM_GROUPS));
+    shorten(program).max_term_width(WIDTH)
 }
 
-/// clap has only one heading for commands, so the list becomes part of the template.
+/// clap has only one heading for commands, and one template for the short and the long help. So the list of commands
+/// is the text `before-help`, which can differ between the two, and which the template moves below the usage.
 fn group(command: Command, groups: &[Group]) -> Command {
-    let (heading, literal) = (Style::new().bold().underline(), Style::new().bold());
-    let visible: Vec<&Command> = command.get_subcommands().filter(|inner| !inner.is_hide_set()).collect();
-    let name_width = visible.iter().map(|inner| inner.get_name().len()).max().unwrap_or_default();
-    let find = |name: &&str| visible.iter().copied().find(|inner| inner.get_name() == *name);
-    let is_grouped = |inner: &Command| groups.iter().any(|(_, names)| names.contains(&inner.get_name()));
-    let others = ("Other commands", visible.iter().copied().filter(|inner| !is_grouped(inner)).collect());
-    let groups = groups.iter().map(|(title, names)| (*title, names.iter().filter_map(find).collect::<Vec<_>>()));
-    let mut list = String::new();
-    for (title, members) in groups.chain([others]).filter(|(_, members)| !members.is_empty()) {
-        list.push_str(&format!("{heading}{title}:{heading:#}\n"));
-        for member in members {
-            let (name, about) = (member.get_name(), member.get_about().map(ToString::to_string).unwrap_or_default());
-            let indent = name_width + 4;
-            let about = wrap_with_indent(&about, WIDTH - indent, 0).join(&format!("\n{:indent$}", ""));
-            list.push_str(&format!("  {literal}{name:name_width$}{literal:#}  {about}\n"));
-        }
-        list.push('\n');
-    }
-    command.help_template(format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{list}{heading}Options:{heading:#}\n{{options}}{{after-help}}"
+    let is_grouped = |name: &&str| groups.iter().any(|(_, names)| names.contains(name));
+    let others: Vec<&str> = command.get_subcommands().map(Command::get_name).filter(|name| !is_grouped(name)).collect();
+    let list = list_commands(&command, &[groups, &[("Other commands", others.as_slice())]].concat());
+    command.before_help(list).help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{{before-help}}{HEADING}Options:{HEADING:#}\n{{options}}{{after-help}}"
     ))
+}
+
+/// Leaves the present texts to `--help` and `help`, and gives `-h` and the bare program the common commands.
+fn shorten(program: Command) -> Command {
+    let (all, notes) = (program.get_before_help().cloned(), program.get_after_help().cloned());
+    let common = list_commands(&program, &[COMMON]);
+    let more = format!("`{} --help` lists all commands. Each command has a --help too.", program.get_name());
+    program
+        .before_long_help(Resettable::from(all))
+        .after_long_help(Resettable::from(notes))
+        .before_help(common)
+        .after_help(more)
+}
+
+/// The visible commands of each group, with their summaries.
+fn list_commands(command: &Command, groups: &[(&str, &[&str])]) -> String {
+    let find = |name: &&str| command.find_subcommand(name).filter(|inner| !inner.is_hide_set());
+    let listed = groups.iter().flat_map(|(_, names)| names.iter().filter_map(find));
+    let name_width = listed.map(|inner| inner.get_name().len()).max().unwrap_or_default();
+    let line = |inner: &Command| {
+        let (name, about) = (inner.get_name(), inner.get_about().map(ToString::to_string).unwrap_or_default());
+        let indent = name_width + 4;
+        let about = wrap_with_indent(&about, WIDTH - indent, 0).join(&format!("\n{:indent$}", ""));
+        format!("\n  {LITERAL}{name:name_width$}{LITERAL:#}  {about}")
+    };
+    let mut blocks = Vec::new();
+    for (title, names) in groups {
+        let lines: String = names.iter().filter_map(find).map(line).collect();
+        if !lines.is_empty() {
+            blocks.push(format!("{HEADING}{title}:{HEADING:#}{lines}"));
+        }
+    }
+    blocks.join("\n\n")
 }
 
 /// clap would break a long example anywhere, and nobody could copy it.
@@ -179,7 +210,7 @@ mod tests {
     #[test]
     fn a_command_without_a_group_is_still_listed() {
         let program = Command::new("pingward").subcommands([Command::new("dance"), Command::new("claim")]);
-        let help = arrange(program).render_help().to_string();
+        let help = arrange(program).render_long_help().to_string();
         assert!(help.contains("For owners of nodes:\n  claim") && help.contains("Other commands:\n  dance"), "{help}");
         assert!(!help.contains("For operators"), "{help}");
     }

@@ -13,7 +13,7 @@ use crate::{help, renaming};
 const USUAL_WORDS: &[(&[&str], &str)] = &[
     (&["ban"], "`pingward bans add` bans a node"),
     (
-        &["unban", "bans unban", "bans remove"],
+        &["unban", "bans unban", "bans remove", "bans rm", "bans delete"],
         "`pingward bans lift` ends a ban; an owner asks for that with `pingward object`",
     ),
     (&["log", "logs", "tail"], "`pingward events` shows what happens; a node writes its log to standard error"),
@@ -27,6 +27,8 @@ const USUAL_WORDS: &[(&[&str], &str)] = &[
         "`pingward cluster members` shows the supers, and `pingward status` one node",
     ),
     (&["balance", "wallet", "points"], "`pingward accounts` shows a node's points"),
+    (&["uptime"], "`pingward nodes NODE` shows a node's uptime, and `pingward status` the health of the network"),
+    (&["console", "dashboard", "web"], "open a node's REST address in a browser, by default http://127.0.0.1:8080"),
     (&["invite"], "`pingward token create` invites a node"),
     (&["earnings --month"], "choose a month with `--from 2027-01 --to 2027-01`"),
 ];

@@ -40,7 +40,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     assert!(refusal(&for_validator[..80]).contains("incomplete"));
     let revoked = token(&["super"]);
     let unasked = String::from_utf8(run(&site.folder, &["token", "revoke", &revoked]).stderr).unwrap();
-    assert!(unasked.contains("--yes") && unasked.contains("Revoke the token"), "{unasked}");
+    assert!(unasked.contains("done without asking") && unasked.contains("Revoke the token"), "{unasked}");
     assert!(refusal(&revoked).contains("was revoked"));
     assert!(!folder.join("refused").exists(), "a refused token leaves no files");
 

@@ -132,7 +132,7 @@ fn unsupported_version_closes_the_stream_without_strikes() {
     let out = assert_good_standing(&site.api, "old");
     assert_eq!(out["outdated"], ">=0.7, <0.9", "{out}");
     let queue = run_ok(&site.folder, &["queue", "--api", &site.api]);
-    assert!(queue.contains("accepts only versions >=0.7, <0.9, which excludes 1 member"), "{queue}");
+    assert!(queue.contains("accepts only versions >=0.7, <0.9, which excludes 1 node"), "{queue}");
 
     site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.1, <0.2"]);
     wait_until_paid_again(&site.api, "old");

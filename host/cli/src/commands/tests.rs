@@ -141,6 +141,23 @@ fn the_help_fits_a_terminal_and_every_command_has_a_group() {
 }
 
 #[test]
+fn the_first_help_fits_one_screen_and_the_long_help_has_every_command() {
+    let help = |line: &str| {
+        let program = commands::definition(&PROGRAM, Cli::command()).term_width(WIDTH);
+        program.try_get_matches_from(line.split(' ')).unwrap_err().to_string()
+    };
+    let (first, long) = (help("pingward"), help("pingward --help"));
+    assert_eq!((&first, &long), (&help("pingward -h"), &help("pingward help")));
+    // The shell's prompt takes the 24th line.
+    assert!(first.lines().count() < 24 && first.lines().all(|line| line.chars().count() <= WIDTH), "{first}");
+    assert!(first.contains("\n  demo ") && first.contains("`pingward --help` lists all commands"), "{first}");
+    for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
+        assert!(long.contains(&format!("\n  {} ", command.get_name())), "{} in {long}", command.get_name());
+    }
+    assert!(long.contains("Exit codes") && !long.contains("Common commands"), "{long}");
+}
+
+#[test]
 fn every_command_with_pages_takes_the_word_list() {
     walk(&Cli::command(), "", &mut |command, path| {
         let has_pages = command.get_arguments().any(|arg| arg.get_long() == Some("before"));
@@ -232,6 +249,10 @@ fn a_wrong_command_line_gets_a_useful_error() {
     assert_usage_error("pingward pool watch --out-file f --format hosts --name a.org", "--port");
     assert_usage_error("pingward pool watch --out-file f --format nginx --path /a;b", "like /debian");
     assert_usage_error("pingward pool watch --out-file f --format haproxy --backend a#b", "letters");
+    assert_usage_error("pingward pool watch --out-file f --format haproxy --ca-file a#b", "letters");
+    assert_usage_error("pingward pool watch --out-file f --format urls --line {URL}", "needs {url}");
+    assert_usage_error("pingward pool watch --out-file f --format urls --family 4", "ipv4");
+    assert_usage_error("pingward pool watch --out-file f --format urls --label DE", "KEY=VALUE");
 }
 
 #[test]
@@ -300,6 +321,8 @@ fn commands_of_the_documentation_are_valid() {
         "nodes --read local",
         "cluster set round.interval_ms 1000 --reason faster",
         "cluster members --read local --output json",
+        "cluster page --title Mirrors --notice= --group-by country",
+        "nodes --list mirrors --label country=DE --label tier=1",
         "cluster add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.2:7001",
         "cluster backup lab.backup --force --read local",
         "cluster restore lab.backup --config node.toml",

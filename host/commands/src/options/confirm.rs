@@ -56,9 +56,11 @@ impl ConfirmOptions {
     }
 }
 
-/// Warns if the command has continued without an answer.
+/// Says so if the command has acted without an answer.
 pub(crate) fn warn_if_skipped() {
     if let Some(question) = SKIPPED.get() {
-        note(&format!("warning: there is no terminal, so this was not asked; confirm it with --yes:\n  {question}"));
+        note(&format!(
+            "warning: done without asking, because there is no terminal; add --yes to confirm it:\n  {question}"
+        ));
     }
 }

@@ -125,7 +125,9 @@ impl RequestOptions {
         }
         let source = self.source.with_default_config();
         let file = source.own_key_file()?.ok_or_else(|| {
-            Failure::usage("no key is named", "add your follower's config with --config FILE, or a key with --key FILE")
+            let hint = "add your follower's config with --config FILE, or a key with --key FILE; for a node from a list, \
+                        add --owner-key FILE";
+            Failure::usage("no key is named", hint)
         })?;
         let signer = self.sign.signer(&file)?;
         Ok((self.api_of(&source)?, signer))
@@ -159,7 +161,8 @@ impl RequestOptions {
         if nodes.is_empty() {
             return Err(Failure::new(
                 format!("the key {owner} owns no node"),
-                "for a node's own key use --key; `pingward owner set` gives a node an owner",
+                "for a node's own key use --key; `pingward owner set` gives a follower an owner, and an operator's \
+                 `pingward nodes verify` a node from a list",
             ));
         }
         Ok(nodes)
@@ -201,7 +204,9 @@ pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) ->
         ),
         None if node != signer => (
             format!("the node has no owner key, so its own key {node} must sign the request"),
-            "name it with --key FILE alone, or first give the node an owner with `pingward owner set`".into(),
+            "name it with --key FILE alone, or first give the node an owner with `pingward owner set`; a node from \
+             a list gets one with an operator's `pingward nodes verify`"
+                .into(),
         ),
         Some(_) | None => return Ok(()),
     };
@@ -224,6 +229,11 @@ impl Owner<'_> {
 
     /// Checks that the key may make a request that only the node's owner can make.
     pub(crate) fn require_owner(&self) -> Result<(), Failure> {
+        if self.detail.as_ref().is_some_and(|detail| detail.node.list.is_some() && detail.node.owner.is_none()) {
+            let message = format!("{} comes from a list, and nobody has claimed it", self.name());
+            let hint = format!("`pingward explain {}` says how to claim it", self.node.short());
+            return Err(Failure::new(message, hint).with_code(Code::NoOwner));
+        }
         let check = |detail: &NodeDetail| check_signer(self.node, detail.node.owner.as_deref(), self.signer.id());
         self.detail.as_ref().map_or(Ok(()), check)
     }

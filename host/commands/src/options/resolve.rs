@@ -99,6 +99,16 @@ pub fn suggest_name<'a>(api: &'a ApiClient, texts: &'a [&'a str], failure: Failu
     })
 }
 
+/// A node for a question: its name and the first digits of its key. Without a known name, it is the whole key.
+pub fn label(api: &ApiClient, node: NodeId) -> BoxFuture<'_, String> {
+    Box::pin(async move {
+        // A local read works without a leader.
+        let view = api.read::<NodeView>(&format!("/v1/nodes/{node}?read=local")).await.ok();
+        let name = view.and_then(|view| view.name);
+        name.map_or_else(|| node.to_string(), |name| format!("{} ({})", field(&name), node.short()))
+    })
+}
+
 async fn read_nodes(api: &ApiClient, mut visit: impl FnMut(NodeView)) -> Result<(), Failure> {
     let take = |page: &mut Nodes| {
         page.nodes.drain(..).for_each(&mut visit);

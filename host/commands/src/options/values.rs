@@ -30,6 +30,11 @@ pub fn public_text(text: &str) -> Result<String, String> {
     Ok(line)
 }
 
+/// Parses the name of a node, a cluster or a list.
+pub fn name(text: &str) -> Result<String, String> {
+    if kernel::is_name(text) { Ok(text.into()) } else { Err("use 1 to 32 characters of a-z, 0-9 and -".into()) }
+}
+
 /// Parses a whole public key.
 pub fn public_key(text: &str) -> Result<NodeId, String> {
     NodeId::parse(text)
@@ -59,7 +64,7 @@ pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Fa
     if slot == kernel::policies::decide::Slot::Check {
         return Err(Failure::usage(
             "a check judges the replies of services, which are not stored, so it has no rounds to replay",
-            "try it on one service with `pingward check URL`, or on all members while checks.mode is `observe`",
+            "try it on one service with `pingward check URL`, or on all nodes while checks.mode is `observe`",
         ));
     }
     Err(Failure::usage(

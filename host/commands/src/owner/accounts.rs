@@ -102,7 +102,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
     let mut rows = vec![("key", field(&account.key)), ("name", field(&account.name))];
     if account.balance.is_none() {
         rows.extend([
-            ("earned", field(&account.earned)),
+            ("balance", field(&account.earned)),
             ("wallet", field(&account.wallet)),
             ("claimed", field(&account.claimed.map(|all| all.saturating_sub(account.paid_out.unwrap_or(0))))),
             ("paid out", field(&account.paid_out)),
@@ -161,7 +161,7 @@ mod tests {
             "
 key            8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
 name           f
-earned         9
+balance        9
 wallet         1
 claimed        1
 paid out       4

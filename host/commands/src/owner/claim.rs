@@ -212,7 +212,7 @@ fn check_earned(account: Option<&AccountView>, points: u64, sequence: Option<u64
 }
 
 pub(crate) fn claim_text(answer: &Paid) -> String {
-    pairs(&[("claimed", field(&answer.paid)), ("earned", field(&answer.earned)), ("wallet", field(&answer.wallet))])
+    pairs(&[("claimed", field(&answer.paid)), ("balance", field(&answer.earned)), ("wallet", field(&answer.wallet))])
 }
 
 #[cfg(test)]
@@ -243,6 +243,6 @@ mod tests {
     #[test]
     fn a_claim_is_shown_as_pairs() {
         let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9 };
-        assert_eq!(claim_text(&answer), "claimed  10\nearned   5\nwallet   9\n");
+        assert_eq!(claim_text(&answer), "claimed  10\nbalance  5\nwallet   9\n");
     }
 }

@@ -176,7 +176,7 @@ impl ReplaceKey {
         let (sign, (api, signer)) = (&self.request.sign, self.request.signer(Some(&self.owner_key))?);
         let (owner_key, node) = (signer.id(), sign.resolve(&api, &self.node).await?);
         let owner = self.request.connect(api, signer, node).await?;
-        if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none()) {
+        if owner.detail.as_ref().is_some_and(|detail| detail.node.owner.is_none() && detail.node.list.is_none()) {
             let message = format!("only an owner key can replace a node's key, and {} has none", owner.name());
             let hint = "give it one: `pingward owner set --key NODE_KEY_FILE --owner-key FILE`";
             return Err(Failure::new(message, hint).with_code(Code::NoOwner));
@@ -201,6 +201,9 @@ impl ReplaceKey {
             new_key: new_key.to_string(),
         };
         let Some(answer) = owner.send(Some(new_signer), payload).await? else { return Ok(()) };
+        if owner.detail.as_ref().is_some_and(|detail| detail.node.list.is_some()) {
+            return owner.output().show(&answer, |answer| takeover_text(answer, &self.new_key));
+        }
         owner.output().show(&answer, |answer| replacement_text(answer, Some(&self.new_key)))
     }
 }
@@ -215,12 +218,30 @@ fn create_missing_key(path: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `file` has the new key.
-pub(crate) fn replacement_text(answer: &Ownership, file: Option<&Path>) -> String {
-    let state = match &answer.next_key {
+fn new_key_text(answer: &Ownership) -> String {
+    match &answer.next_key {
         Some(key) => format!("gets the key {} at the next settlement, within one round", field(key)),
         None => format!("has the key {}", field(&answer.node)),
-    };
+    }
+}
+
+/// The steps for a node from a list, which has no follower yet. `file` has the new key.
+fn takeover_text(answer: &Ownership, file: &Path) -> String {
+    format!(
+        "{} {}\nit then leaves its list, and must answer pings; on its server, at once:\n  1. write a follower's config with \
+         `{}`\n  2. move {} over its node.key, with the same owner and mode 600\n  3. start the follower, and check it \
+         with `{}`\n",
+        name(answer),
+        new_key_text(answer),
+        renaming::hint("pingward init --role follower"),
+        file.display(),
+        renaming::hint("pingward doctor")
+    )
+}
+
+/// `file` has the new key.
+pub(crate) fn replacement_text(answer: &Ownership, file: Option<&Path>) -> String {
+    let state = new_key_text(answer);
     let file = file.map_or_else(|| "the new key file".into(), |file| file.display().to_string());
     format!(
         "{} {state}\nthe supers then refuse the old key; on the node, at once:\n  1. stop the node\n  2. move {file} over \

@@ -12,19 +12,26 @@ pub(super) fn node_rows(detail: &NodeDetail) -> Rows {
     let node = &detail.node;
     let mut rows = Vec::new();
     if let Some(endpoint) = &node.endpoint {
-        let origin = if detail.endpoint_approved { "approved by an operator" } else { "declared by the node" };
+        let origin = if node.list.is_some() {
+            "from its list"
+        } else if detail.endpoint_approved {
+            "approved by an operator"
+        } else {
+            "declared by the node"
+        };
         rows.push(("endpoint", format!("{endpoint}, {origin}")));
     }
     rows.extend(detail.server_name.clone().map(|name| ("server name", name)));
     if node.endpoint.is_some() || detail.checks.is_some() {
         rows.push(("in the pool", field(&node.in_pool)));
     }
-    rows.extend(detail.checks.iter().flat_map(result_rows));
+    rows.extend(detail.checks.iter().flat_map(|checks| result_rows(checks, node.list.is_some())));
     rows
 }
 
-pub(super) fn result_rows(checks: &MemberChecks) -> Rows {
-    let effect = match (checks.mode == CheckMode::Enforce.name(), checks.excused == Some(true)) {
+/// The check of a listed node counts in any mode.
+pub(super) fn result_rows(checks: &MemberChecks, is_listed: bool) -> Rows {
+    let effect = match (is_listed || checks.mode == CheckMode::Enforce.name(), checks.excused == Some(true)) {
         (true, true) => "enforced, without a strike in this round",
         (true, false) => "enforced",
         (false, _) => "not enforced",
@@ -37,7 +44,7 @@ pub(super) fn result_rows(checks: &MemberChecks) -> Rows {
 pub(super) fn service_text(service: &ServiceView) -> String {
     let path = service.path.as_ref().map(|path| format!(", path {path}")).unwrap_or_default();
     let name = service.name.as_ref().map(|name| format!(", name {name}")).unwrap_or_default();
-    format!("port {}{path}{name}", service.port)
+    format!("port {}{}{path}{name}", service.port, if service.tls { " with TLS" } else { "" })
 }
 
 pub(super) fn health_text(health: &HealthView) -> String {

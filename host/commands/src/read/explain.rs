@@ -14,8 +14,9 @@ use crate::options::source::ReadOptions;
 use crate::text::{field, sentence};
 use crate::{block_on, renaming};
 
-/// The options of the commands in a super's advice.
-const DEFAULT_OPTIONS: &str = " --config node.toml";
+/// The options with which the commands in a super's advice find the cluster: for a follower, and for a node from a list.
+const FOLLOWER_OPTIONS: &str = " --config node.toml";
+const LISTED_OPTIONS: &str = " --api URL";
 
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what to do";
@@ -67,22 +68,24 @@ impl Question {
             let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
             let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
             let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
-            let options = if is_own { source.connection.as_typed() } else { DEFAULT_OPTIONS.into() };
+            let typed = source.connection.as_typed();
+            let options = (if is_own { FOLLOWER_OPTIONS } else { LISTED_OPTIONS }, typed.as_str());
             let folds = !self.evidence && self.round.is_none() && std::io::stdout().is_terminal();
-            source.output().show(&explanation, |explanation| text(explanation, &options, folds))?;
+            source.output().show(&explanation, |explanation| text(explanation, options, folds))?;
             Ok((api, explanation))
         })
     }
 }
 
-/// The commands in the advice get `options`, because the super cannot know where the owner has the config.
-fn text(explanation: &Explanation, options: &str, folds_evidence: bool) -> String {
+/// The commands in the advice get the `typed` options instead of the `usual` ones, because the super cannot know where the
+/// owner has the config, or by which URL it is reached.
+fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence: bool) -> String {
     let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
             let line = format!("  {}", renaming::hint(&plain::line(text)));
             // A command must stay on one line, so that it can be copied.
-            if commands.contains(text) { line.replace(DEFAULT_OPTIONS, options) + "\n" } else { sentence(&line, 4) }
+            if commands.contains(text) { line.replace(usual, typed) + "\n" } else { sentence(&line, 4) }
         };
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))

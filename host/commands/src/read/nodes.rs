@@ -6,13 +6,15 @@ use api::request::{Reason, RemoveAbsentBody};
 use api::view::{self, NodeDetail, NodeView, Removed, UptimeShare};
 use clap::{Args, Subcommand};
 use http::Method;
+use kernel::members::labels::LabelFilter;
+use kernel::members::list::is_member_name;
 use kernel::round::facts::{Condition, Observation};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use set::SetNode;
 
 use crate::block_on;
-use crate::client::{ApiClient, decode};
+use crate::client::{ApiClient, decode, query_text};
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
@@ -25,6 +27,8 @@ use crate::read::checks;
 use crate::read::figures::known_figures;
 use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, print, rtt, short, time};
 
+const UNCLAIMED: &str = "none, so it earns nothing; `pingward explain NODE` says how to claim it";
+
 /// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
 #[command(
@@ -34,6 +38,7 @@ use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, p
   pingward nodes follower-1
   pingward nodes --open --standing warned
   pingward nodes --role validator
+  pingward nodes --list mirrors --label country=DE
   pingward nodes --sort=-joined_round
   pingward nodes --sort=-failures_7d
   pingward nodes set follower-1 --class 2
@@ -65,6 +70,12 @@ pub struct Nodes {
     /// Show only nodes with this display name; several nodes can have the same
     #[arg(long, value_name = "NAME", value_parser = display_name)]
     name: Option<String>,
+    /// Show only the nodes of this list, also the dropped ones
+    #[arg(long, value_name = "NAME")]
+    list: Option<String>,
+    /// Show only nodes with this label; if you repeat the option, all must match
+    #[arg(long, value_name = "KEY=VALUE")]
+    label: Vec<LabelFilter>,
     /// Sort by a field such as name, failures_7d or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
@@ -116,7 +127,8 @@ impl RemoveNodes {
             let node = resolve::node(&api, node).await?;
             let earned = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok().and_then(|it| it.earned);
             let unless = if earned == Some(0) { "" } else { " A node whose points wait for a payout is not removed." };
-            self.confirm.ask(&format!("Remove {node}? This cannot be undone.{}{unless}", wallet_text(earned)))?;
+            let name = resolve::label(&api, node).await;
+            self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}{unless}", wallet_text(earned)))?;
             let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
             let message = |_: &IgnoredAny| format!("removed {node}");
             return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
@@ -164,7 +176,22 @@ impl Nodes {
         block_on(self.execute())
     }
 
+    /// The options that select nodes, as parameters of a query.
+    fn filters(&self) -> String {
+        let labels: Vec<String> = self.label.iter().map(ToString::to_string).collect();
+        let labels = (!labels.is_empty()).then(|| labels.join(";"));
+        let all = [
+            ("standing", &self.standing),
+            ("role", &self.role),
+            ("name", &self.name),
+            ("list", &self.list),
+            ("label", &labels),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", query_text(value.as_ref()?)))).collect()
+    }
+
     async fn execute(self) -> Result<(), Failure> {
+        let filters = self.filters();
         match (self.change, self.node) {
             (Some(NodesChange::Set(set)), _) => set.run().await,
             (Some(NodesChange::Remove(remove)), _) => remove.run().await,
@@ -176,10 +203,6 @@ impl Nodes {
                 self.source.show_from(&api, &format!("/v1/nodes/{node}"), |detail| node_text(detail, uptime)).await
             }
             (None, None) => {
-                let filters = [("standing", &self.standing), ("role", &self.role), ("name", &self.name)];
-                let filters =
-                    filters.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", value.as_ref()?)));
-                let filters: String = filters.collect();
                 let is_plain = self.open.is_none() && self.sort.is_none() && !self.page.has_position();
                 if is_plain && self.source.output().output == Format::Table {
                     let api = self.source.api()?;
@@ -204,9 +227,9 @@ fn days(text: &str) -> Result<u64, String> {
     whole_units(text, 86_400_000, "days")
 }
 
-/// Parses a display name, which goes into the request as it is.
 fn display_name(text: &str) -> Result<String, String> {
-    if kernel::is_name(text) { Ok(text.into()) } else { Err("a name has at most 32 of a-z, 0-9 and -".into()) }
+    let hint = "a name has at most 32 of a-z, 0-9 and -, or is a host name in lower case";
+    if is_member_name(text) { Ok(text.into()) } else { Err(hint.into()) }
 }
 
 /// Parses a field to sort by. The node knows which ones are possible.
@@ -218,7 +241,7 @@ fn sort_field(text: &str) -> Result<String, String> {
 
 /// Lists nodes by name, and connected ones first, because nodes that left long ago must not hide them. Returns at most `limit` nodes. If
 /// there are more, also returns the command-line options that continue the list.
-pub(crate) async fn connected_first(
+async fn connected_first(
     api: &ApiClient,
     filter: &str,
     limit: usize,
@@ -258,11 +281,22 @@ fn condition_text(node: &NodeView) -> Option<&str> {
     let name = node.condition.as_deref()?;
     let has_failed_check = node.observation.as_deref().and_then(Observation::parse) == Some(Observation::FailedCheck);
     Some(match Condition::parse(name) {
+        _ if node.list.as_ref().is_some_and(|list| list.dropped) => "dropped",
         Some(Condition::Down) if has_failed_check => "check failed",
         Some(Condition::Unobserved) => "unknown",
-        Some(Condition::Out) => "not pinged",
+        Some(Condition::Out) => "absent",
         Some(Condition::Up | Condition::Down | Condition::Doubtful | Condition::Maintenance) | None => name,
     })
+}
+
+/// The API gives a node from a list the role `follower`, although it runs none.
+fn role_text(node: &NodeView) -> String {
+    if node.list.is_some() { "listed".into() } else { field(&node.role) }
+}
+
+fn labels_text(node: &NodeView) -> String {
+    let labels: Vec<String> = node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    field(&labels)
 }
 
 /// The table of nodes. It has the most useful figures about failures and forecast, and the one that it is sorted by.
@@ -272,30 +306,37 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let mut headings = vec!["name", "key", "role"];
     let has_conditions = nodes.iter().any(|node| node.condition.is_some());
     headings.extend(has_conditions.then_some("condition"));
-    headings.extend(["standing", "stream", "last pong", "rtt"]);
+    headings.push("standing");
+    let has_lists = nodes.iter().any(|node| node.list.is_some());
+    let has_pings = !has_lists || nodes.iter().any(|node| node.standing.is_some() && node.list.is_none());
+    headings.extend(["stream", "last pong", "rtt"].into_iter().filter(|_| has_pings));
     let has_checks = nodes.iter().any(|node| node.check.is_some());
     headings.extend(has_checks.then_some("check"));
     headings.extend(figures.iter().map(|figure| figure.heading));
+    let has_labels = nodes.iter().any(|node| !node.labels.is_empty());
+    headings.extend(has_lists.then_some("list").into_iter().chain(has_labels.then_some("labels")));
     let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
     for node in nodes {
-        let mut cells = vec![field(&node.name), short(&node.node), field(&node.role)];
+        let mut cells = vec![field(&node.name), short(&node.node), role_text(node)];
         cells.extend(has_conditions.then(|| field(&condition_text(node).map(String::from))));
-        cells.extend([
-            if node.expelled {
-                "expelled".into()
-            } else if node.retired {
-                "retired".into()
-            } else if node.outdated.is_some() {
-                "outdated".into()
-            } else {
-                field(&node.standing)
-            },
-            if node.connected { "open".into() } else { NONE.into() },
-            duration_text(node.last_answer_ago_ms),
-            rtt(node.rtt_us),
-        ]);
-        let check = has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone())));
-        columns.row(cells.into_iter().chain(check).chain(figures.iter().map(|figure| field(&figure.text(node)))));
+        cells.push(if node.expelled {
+            "expelled".into()
+        } else if node.retired {
+            "retired".into()
+        } else if node.outdated.is_some() {
+            "outdated".into()
+        } else {
+            field(&node.standing)
+        });
+        if has_pings {
+            let stream = if node.connected { "open" } else { NONE };
+            cells.extend([stream.into(), duration_text(node.last_answer_ago_ms), rtt(node.rtt_us)]);
+        }
+        cells.extend(has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone()))));
+        cells.extend(figures.iter().map(|figure| field(&figure.text(node))));
+        cells.extend(has_lists.then(|| field(&node.list.as_ref().map(|list| list.name.clone()))));
+        cells.extend(has_labels.then(|| labels_text(node)));
+        columns.row(cells);
     }
     columns.text("no nodes")
 }
@@ -307,6 +348,7 @@ struct Days {
 
 fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     let node = &detail.node;
+    let is_unclaimed = node.list.is_some() && node.owner.is_none();
     let is_serving = node.condition.as_deref().is_none_or(|name| name == Condition::Up.name());
     let last_served = (!is_serving).then(|| node.last_served_ms.map_or_else(|| "never".into(), time));
     let excuse = node.excuse.as_ref().map(|excuse| {
@@ -316,7 +358,9 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     let mut rows = vec![
         ("node", field(&node.node)),
         ("name", field(&node.name)),
-        ("role", field(&node.role)),
+        ("role", role_text(node)),
+        ("list", field(&node.list.as_ref().map(|list| format!("{}, with the id {}", list.name, list.id)))),
+        ("labels", labels_text(node)),
         ("condition", field(&condition_text(node).map(String::from))),
         ("last served", field(&last_served)),
         ("cause", field(&detail.cause.as_ref().map(|cause| cause.text.clone()))),
@@ -342,7 +386,7 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("rest", field(&node.rest)),
         ("version", field(&node.software)),
         ("protocol", field(&node.version)),
-        ("stream open", field(&node.connected)),
+        ("stream open", field(&node.list.is_none().then_some(node.connected))),
         ("in the queue", field(&node.queued)),
         // An older super sends no condition.
         ("presence", field(&node.presence.clone().filter(|_| node.condition.is_none()))),
@@ -350,8 +394,8 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
         ("class", field(&detail.class)),
-        ("owner", field(&node.owner)),
-        ("earned", field(&detail.earned)),
+        ("owner", if is_unclaimed { UNCLAIMED.into() } else { field(&node.owner) }),
+        ("balance", field(&detail.earned)),
     ]);
     rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
     let refusal = if node.payout_address_refused { " (not paid: it must be an Ethereum address)" } else { "" };
@@ -421,6 +465,43 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
 ",
         );
         assert!(text.lines().all(|line| line.len() <= 80));
+    }
+
+    #[test]
+    fn a_listed_node_shows_its_list_and_labels_and_nothing_about_pings() {
+        let listed = |dropped| NodeView {
+            name: Some("a.org".into()),
+            list: Some(view::ListMembership { name: "mirrors".into(), id: "a.org/debian".into(), dropped }),
+            labels: [("country".into(), "DE".into())].into(),
+            condition: Some("up".into()),
+            ..follower()
+        };
+        check(
+            &nodes_text(&[listed(false), listed(true)]),
+            "
+name   key       role    condition  standing  list     labels
+a.org  8a88e3dd  listed  up         good      mirrors  country=DE
+a.org  8a88e3dd  listed  dropped    good      mirrors  country=DE
+",
+        );
+        assert!(nodes_text(&[listed(false), follower()]).contains("last pong"));
+        let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
+        for row in ["mirrors, with the id a.org/debian", "country=DE", "none, so it earns nothing"] {
+            assert!(text.contains(row), "{text}");
+        }
+        assert!(!text.contains("stream") && !text.contains("follower"), "{text}");
+    }
+
+    #[test]
+    fn filters_are_escaped_for_the_query() {
+        #[derive(clap::Parser)]
+        struct Line {
+            #[command(flatten)]
+            nodes: Nodes,
+        }
+        let words = ["nodes", "--name", "a.org", "--list", "m", "--label", "Country=DE", "--label", "host=A & B"];
+        let line = <Line as clap::Parser>::parse_from(words);
+        assert_eq!(line.nodes.filters(), "&name=a.org&list=m&label=country%3DDE%3Bhost%3DA%20%26%20B");
     }
 
     #[test]

@@ -1,27 +1,24 @@
 //! `status`: shows one node.
 
 use api::notify::after_standing;
-use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, OwnStatus, RulesView, SlotRules};
+use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, MemberSummary, OwnStatus, RulesView, SlotRules};
 use clap::Args;
 use kernel::PolicyEventKind;
 
 use super::checks;
-use super::nodes::{connected_first, nodes_text};
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::text::{NONE, duration_text, field, format_duration, note, pairs, pluralize, print, rounds, short, time};
+use crate::text::{
+    NONE, duration_text, field, format_duration, pairs, pluralize, print, rounds, sentence, short, time,
+};
 use crate::{block_on, renaming};
-
-/// Maximum number of nodes that `status` lists for a super.
-const STATUS_NODES: usize = 20;
 
 /// Show how a running node is doing
 ///
-/// This shows its role, cluster and round; for a follower also its standing, points and policies.
-///
-/// For a super, a table of the nodes that it knows follows, with connected nodes first.
+/// For a super, this begins with the health of the network and ends with the alerts. For a follower, it has the
+/// standing, points and policies. `pingward nodes` lists the nodes of the network.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward status
@@ -40,16 +37,23 @@ impl Status {
         let api = self.source.or_own_folder().node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
-        output.show(&status, status_text)?;
         if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
-            let (nodes, more) = connected_first(&api, "&read=local", STATUS_NODES).await?;
-            print(&format!("\n{}", nodes_text(&nodes)))?;
-            if more.is_some() {
-                note("there are more: pingward nodes");
+            // The rows matter most when a super is in trouble, so they do not depend on this read.
+            if let Ok(summary) = api.read::<MemberSummary>("/v1/followers/summary?read=local").await {
+                print(&health_text(&summary.health))?;
             }
         }
-        Ok(())
+        output.show(&status, status_text)
     }
+}
+
+/// The paragraph on the health of the network; empty if an older super sent none.
+fn health_text(health: &view::NetworkHealth) -> String {
+    if health.text.is_empty() {
+        return String::new();
+    }
+    let lines: String = std::iter::once(&health.text).chain(&health.caveat).map(|line| sentence(line, 0)).collect();
+    lines + "\n"
 }
 
 fn status_text(status: &view::Status) -> String {
@@ -93,7 +97,7 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     let mut rows = vec![
         ("standing", field(&own.standing)),
         ("reason", field(&own.reason)),
-        ("earned", field(&own.earned)),
+        ("balance", field(&own.earned)),
         ("wallet", field(&own.wallet)),
         ("warning", field(&own.warning)),
         ("returns", time(own.earliest_return)),
@@ -104,7 +108,7 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     }));
     rows.extend(own.health.as_ref().map(|health| ("health", checks::health_text(health))));
     rows.extend(own.service.as_ref().map(|service| ("service", checks::service_text(service))));
-    rows.extend(own.checks.iter().flat_map(checks::result_rows));
+    rows.extend(own.checks.iter().flat_map(|own| checks::result_rows(own, false)));
     rows.extend(policy_rows(own.rules.as_ref(), settled));
     rows.push(("attached to", field(&own.connected_to)));
     rows.extend(own.super_url.as_ref().map(|url| ("super URL", field(url))));
@@ -128,7 +132,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
     let mut rows = vec![
         ("storage", field(&group.storage)),
         ("supers", group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters)),
-        ("queue", pluralize(&group.queue, "member", "members")),
+        ("queue", pluralize(&group.queue, "node", "nodes")),
         ("followers", format!("{} connected", group.connected)),
         ("paused slots", field(&group.held)),
         ("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))),
@@ -242,7 +246,7 @@ suspect         no
 up for          1 min 5 s
 standing        warned
 reason          missed 1
-earned          60
+balance         60
 wallet          0
 warning         -
 returns         -
@@ -291,6 +295,19 @@ scheduled       from round 22 on (in 12 rounds, about 2 min), because the active
 ban policy      -
 signing policy  -",
     );
+    }
+
+    #[test]
+    fn the_health_is_a_paragraph_of_its_own_if_the_super_sends_it() {
+        let health = |text: &str, caveat: Option<&str>| {
+            health_text(&view::NetworkHealth {
+                text: text.into(),
+                caveat: caveat.map(Into::into),
+                ..Default::default()
+            })
+        };
+        assert_eq!(health("It seems to be down.", Some("It is suspect.")), "It seems to be down.\nIt is suspect.\n\n");
+        assert_eq!(health("", None), "");
     }
 
     #[test]

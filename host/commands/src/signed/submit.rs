@@ -1,22 +1,28 @@
 //! `submit`: sends signed requests from files.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use api::problem::Code;
 use clap::Args;
+use kernel::NodeId;
 use serde_json::{Value, json};
 
 use super::answers::answer_text;
 use super::request::{self, Request};
 use super::sign::requests_text;
 use crate::block_on;
-use crate::client::is_outcome_unknown;
+use crate::client::{ApiClient, is_outcome_unknown};
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
+use crate::options::resolve;
 use crate::options::values::reason;
-use crate::text::{pairs, pluralize, print, write_note};
+use crate::text::{pairs, pluralize, print, sentence, write_note};
+
+/// Number of nodes that the question names.
+const NAMED_NODES: usize = 10;
 
 /// Send signed requests from files
 ///
@@ -52,6 +58,7 @@ impl Submit {
         let api = if needs_admin { self.connection.operator_api()? } else { self.connection.api()? };
         if self.confirm.is_asking() {
             write_note(&requests_text(&requests));
+            write_note(&nodes_text(&api, &requests).await);
         }
         let count = pluralize(&requests.len(), "signed request", "signed requests");
         self.confirm.ask(&format!("Submit {count}? A request cannot be withdrawn."))?;
@@ -84,6 +91,24 @@ impl Submit {
         }
         Err(Failure::new(format!("{failed} of {} requests failed", requests.len()), "the others were carried out"))
     }
+}
+
+/// Names the nodes of the requests, whose signed bytes have only keys. Empty if no request is about a node.
+async fn nodes_text(api: &ApiClient, requests: &[Request]) -> String {
+    let node_of = |request: &Request| {
+        let (_, node) = request.summary.rows.iter().find(|(name, _)| *name == "node")?;
+        // A request without a key in this row is about the node that signs it.
+        NodeId::parse(node).ok().or_else(|| request.signers().next())
+    };
+    let nodes: BTreeSet<NodeId> = requests.iter().filter_map(node_of).collect();
+    let mut names = Vec::new();
+    for node in nodes.iter().take(NAMED_NODES) {
+        names.push(resolve::label(api, *node).await);
+    }
+    if nodes.len() > NAMED_NODES {
+        names.push(format!("and {} more", nodes.len() - NAMED_NODES));
+    }
+    if names.is_empty() { String::new() } else { sentence(&format!("This concerns {}.", names.join(", ")), 0) }
 }
 
 /// Reads all files before anything is sent, and combines the copies of a request.

@@ -176,7 +176,7 @@ fn text(result: &AuditResult, verdict: &str) -> String {
     }
     let Some(found) = &result.difference else {
         let (members, wallets) =
-            (pluralize(&result.members, "member", "members"), pluralize(&result.wallets, "wallet", "wallets"));
+            (pluralize(&result.members, "node", "nodes"), pluralize(&result.wallets, "wallet", "wallets"));
         rows.push(("result", format!("{verdict}: no difference for {members} and {wallets}")));
         return pairs(&rows);
     };

@@ -19,7 +19,7 @@ use super::confirm_restore::{Length, report_text};
 /// Write the cluster's state, settings and history to a file
 ///
 /// The file appears only after it is complete, on disk and verified. It contains everything except private keys, so it
-/// reveals all that the cluster knows about its members. `pingward cluster restore` creates a cluster from it.
+/// reveals all that the cluster knows about its nodes. `pingward cluster restore` creates a cluster from it.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster backup lab.backup

@@ -1,6 +1,6 @@
 //! `bans`: shows, adds and lifts bans.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::request::{BanBody, LiftBody};
 use api::view::{self, BanView, Banned, Changed, Unit};
@@ -19,6 +19,9 @@ use serde_json::Value;
 
 use super::stage::find_policy;
 use super::units::{interval_ms, rounds_for, settled_round};
+
+/// Number of nodes that a cure names.
+const NAMED_NODES: usize = 3;
 
 /// Show bans; ban a node, or lift bans
 #[derive(Debug, Args)]
@@ -45,14 +48,13 @@ impl Bans {
             Some(BansChange::Add(add)) => add.run().await,
             Some(BansChange::Lift(lift)) => lift.run().await,
             None => {
-                let mut cures = BTreeSet::new();
+                let mut notes = Vec::new();
                 let text = |answer: &view::Bans| {
-                    let causes = answer.bans.iter().filter(|ban| ban.active).filter_map(|ban| ban.began.cause.as_ref());
-                    cures.extend(causes.map(|cause| cause.cure.clone()));
+                    notes = cures(answer);
                     bans_text(answer)
                 };
                 self.source.show(&self.page.route("/v1/bans")?, text).await?;
-                cures.iter().for_each(|cure| note(&format!("cure: {}", field(cure))));
+                notes.iter().for_each(|cure| note(cure));
                 Ok(())
             }
         }
@@ -65,16 +67,34 @@ enum BansChange {
     Lift(BanLift),
 }
 
+/// Each cure for a node that is still out, with the nodes that need it.
+fn cures(answer: &view::Bans) -> Vec<String> {
+    let mut nodes: BTreeMap<&String, Vec<String>> = BTreeMap::new();
+    for ban in answer.bans.iter().filter(|ban| ban.active).map(|ban| &ban.began) {
+        if let Some(cause) = &ban.cause {
+            nodes.entry(&cause.cure).or_default().push(ban.name.as_ref().map_or_else(|| short(&ban.node), field));
+        }
+    }
+    let line = |(cure, mut names): (&String, Vec<String>)| {
+        let more = names.len().saturating_sub(NAMED_NODES);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        names.truncate(NAMED_NODES);
+        format!("cure for {}{more}: {}", names.join(", "), field(cure))
+    };
+    nodes.into_iter().map(line).collect()
+}
+
 fn bans_text(answer: &view::Bans) -> String {
     let mut columns = Columns::new(&["round", "name", "key", "until", "active", "by", "policy", "reason"])
         .hiding_first(&["policy", "round"]);
-    for BanView { began: ban, active, .. } in &answer.bans {
+    for BanView { began: ban, active, over } in &answer.bans {
         columns.row([
             field(&ban.round),
             field(&ban.name),
             short(&ban.node),
             time(ban.until_ms),
-            field(active),
+            // The API calls a ban active until the node returns.
+            field(&(*active && *over != Some(true))),
             field(&ban.by),
             short(&ban.policy),
             match (&ban.cause, &ban.reason) {
@@ -133,7 +153,7 @@ impl BanAdd {
 /// Lift a node's ban, or all bans and suspensions of a policy since a round
 ///
 /// The nodes return to good standing, and their strikes and ban policy memory are cleared. Banned nodes return when
-/// they next connect to a super.
+/// they next connect to a super, and those from a list when the round ends.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward bans lift follower-3 --reason \"back in order\"
@@ -180,11 +200,11 @@ impl BanLift {
         };
         let body = LiftBody { node, nodes: None, policy, since, reason: self.reason };
         let message = |answer: &Changed| {
-            let members = pluralize(&answer.changed, "member", "members");
+            let nodes = pluralize(&answer.changed, "node", "nodes");
             // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
             match since {
-                Some(round) => format!("lifted this policy's suspensions and bans: {members}, from round {round} on"),
-                None => format!("lifted: good standing for {members}"),
+                Some(round) => format!("lifted this policy's suspensions and bans: {nodes}, from round {round} on"),
+                None => format!("lifted: good standing for {nodes}"),
             }
         };
         self.connection.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
@@ -239,6 +259,20 @@ round  name  key       until                 active  by      policy    reason
 12     f     8a88e3dd  1970-01-01 00:00:00Z  yes     policy  ba7816bf  4 misses
 ",
         );
+    }
+
+    #[test]
+    fn a_cure_names_its_nodes_and_a_ban_that_is_over_is_not_active() {
+        let ban = |name: &str, cure: &str, active: bool| {
+            let cause = view::Cause { kind: "silent".into(), text: "was silent".into(), cure: cure.into() };
+            let began = MoveView { name: Some(name.into()), cause: Some(cause), ..MoveView::default() };
+            BanView { began, active, over: active.then_some(true) }
+        };
+        let mut bans = Vec::from(["a", "b", "c", "d"].map(|name| ban(name, "Start it.", true)));
+        bans.extend([ban("e", "Repair it.", true), ban("returned", "Repair it.", false)]);
+        let answer = view::Bans { bans, links: HistoryLinks::default() };
+        assert_eq!(cures(&answer), ["cure for e: Repair it.", "cure for a, b, c and 1 more: Start it."]);
+        assert!(!bans_text(&answer).contains("yes"), "{}", bans_text(&answer));
     }
 
     #[test]

@@ -15,13 +15,14 @@ use serde_json::json;
 
 use super::backup::{Backup, Restore};
 use super::confirm_restore::ConfirmRestore;
+use super::page::Page;
 use super::set::Set;
 use super::settings::ShowSettings;
 use super::time::Time;
 
 const MEMBERS: &str = "/v1/cluster/members";
 
-/// Manage the supers, the settings and backups
+/// Manage the supers, the settings, the first page and backups
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
     #[command(alias = "list")]
@@ -31,6 +32,7 @@ pub enum Cluster {
     Remove(Remove),
     Settings(ShowSettings),
     Set(Set),
+    Page(Page),
     Time(Time),
     Backup(Backup),
     Restore(Restore),
@@ -46,6 +48,7 @@ impl Cluster {
             Self::Remove(remove) => remove.run().await,
             Self::Settings(settings) => settings.run().await,
             Self::Set(set) => set.run().await,
+            Self::Page(page) => page.run().await,
             Self::Time(time) => time.run().await,
             Self::Backup(backup) => backup.run().await,
             Self::Restore(restore) => restore.run(),
@@ -94,7 +97,7 @@ fn members_text(answer: &view::Members) -> String {
             field(&member.address),
         ]);
     }
-    let mut text = columns.text("the group has no members");
+    let mut text = columns.text("the group has no supers");
     for member in &answer.members {
         if let Some(problem) = &member.problem {
             text.push_str(&format!("\n{} cannot participate: {problem}\n", field(&member.name)));
@@ -195,7 +198,8 @@ impl Remove {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let node = resolve::member(&api, &self.node).await?;
-        self.confirm.ask(&format!("Remove the super {node}? It can return only with an empty data folder."))?;
+        let name = resolve::label(&api, node).await;
+        self.confirm.ask(&format!("Remove the super {name}? It can return only with an empty data folder."))?;
         let message =
             |answer: &MemberChanged| format!("removed {node}, replica {}{}", field(&answer.replica), tolerance(answer));
         let body = RemoveBody { reason: self.reason.unwrap_or_default() };

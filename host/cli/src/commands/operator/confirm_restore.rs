@@ -16,9 +16,9 @@ const WITHOUT_FILES: [&str; 6] = [
     "  all other supers, validators, named operators, invitations and join tokens",
     "may be lost too, because no files of a super showed what followed the backup:",
     "  payouts, returns and claims: the next payout would pay the points of a lost one again",
-    "  expulsions and key replacements: the refused keys would be members again",
+    "  expulsions and key replacements: the refused keys could connect again",
     "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
-    "  points, new members, bans, classes, approved endpoints and maintenance",
+    "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];
 
 /// List what a restore has lost, and let the cluster close payouts again

@@ -113,7 +113,8 @@ impl Revoke {
     async fn run(self) -> Result<(), Failure> {
         let Self { name, reason, confirm, connection } = self;
         let api = connection.operator_api()?;
-        confirm.ask(&format!("Revoke the token of {name}, and those that it has created? This cannot be undone."))?;
+        let operators: view::Operators = api.read(OPERATORS).await?;
+        confirm.ask(&revocation_question(&name, &operators.operators))?;
         let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
             0 => format!("revoked the token of {name}"),
             others => format!(
@@ -124,6 +125,22 @@ impl Revoke {
         let route = format!("{OPERATORS}/{name}");
         connection.send_change(&api, (Method::DELETE, &route), &Reason { reason }, message).await
     }
+}
+
+/// Names all operators whose tokens end with that of `name`: those that it has added, those that they have added, and so on.
+fn revocation_question(name: &str, operators: &[OperatorView]) -> String {
+    let mut ending = vec![name];
+    while let Some(next) = operators.iter().find(|operator| {
+        let is_added_by_one = operator.creator.as_deref().is_some_and(|creator| ending.contains(&creator));
+        is_added_by_one && !ending.contains(&operator.name.as_str())
+    }) {
+        ending.push(&next.name);
+    }
+    let others = ending.split_off(1).join(", ");
+    let others = if others.is_empty() { others } else { format!(", and with it those of {others}") };
+    format!(
+        "Revoke the token of {name}{others}? Their join tokens for supers and validators end too. This cannot be undone."
+    )
 }
 
 /// Parses the name of an operator or an approver.
@@ -205,6 +222,15 @@ alice  auditor  1970-01-01 00:00:00Z  never                 yes    -
 bob    auditor  1970-01-01 00:00:00Z  1970-01-01 00:01:00Z  no     -
 ",
         );
+    }
+
+    #[test]
+    fn the_question_of_a_revocation_names_the_tokens_that_end_too() {
+        let added = |name, creator: &str| OperatorView { creator: Some(creator.into()), ..operator(name, None) };
+        let all = [operator("alice", None), added("bob", "carol"), added("carol", "alice"), operator("dave", None)];
+        let question = revocation_question("alice", &all);
+        assert!(question.starts_with("Revoke the token of alice, and with it those of carol, bob? "), "{question}");
+        assert!(revocation_question("bob", &all).starts_with("Revoke the token of bob? "));
     }
 
     #[test]

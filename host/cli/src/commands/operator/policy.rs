@@ -265,7 +265,7 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
 
 /// What members lose in a rollback. A policy that returns gets the memory and strikes that it had saved.
 fn reset_text(answer: &EffectiveFrom) -> String {
-    let members = |count: u64| pluralize(&count, "member", "members");
+    let members = |count: u64| pluralize(&count, "node", "nodes");
     let mut parts = Vec::new();
     if answer.memory_empty > 0 {
         parts.push(format!("its memory starts empty for {}", members(answer.memory_empty)));
@@ -325,7 +325,7 @@ ban: staged policy cc: approved by alice, bob
             "the previous ban policy decides from round 9 on: old (d)"
         );
         let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer });
-        assert!(restarted.contains("old (d); strikes of 2 members restart at 0"), "{restarted}");
+        assert!(restarted.contains("old (d); strikes of 2 nodes restart at 0"), "{restarted}");
         let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
         assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
     }

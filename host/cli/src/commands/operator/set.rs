@@ -22,8 +22,8 @@ const ADMISSION: &str = "cluster.admission";
 /// Change a cluster setting
 ///
 /// The change applies from the second round after the last settled one; `cluster.admission` applies at once. A narrower
-/// range of `cluster.accept_versions` waits for `guardrails.notice_rounds`. If a change stops pay, excludes members or
-/// delays rounds, this command first shows the number of affected members, and asks for confirmation if it runs in a
+/// range of `cluster.accept_versions` waits for `guardrails.notice_rounds`. If a change stops pay, excludes nodes or
+/// delays rounds, this command first shows the number of affected nodes, and asks for confirmation if it runs in a
 /// terminal.
 ///
 /// `pingward cluster settings` lists the keys. Keys for a single node, such as `records.keep`, are set in its config
@@ -132,7 +132,7 @@ fn admission_text(settings: &Settings) -> String {
     let value = field(&settings.value(ADMISSION));
     let [_, invited] = ADMISSION_NAMES;
     let meaning = if value == invited {
-        "the members stay, and a new follower needs an invitation or an admission\n\
+        "the present nodes stay, and a new follower needs an invitation or an admission\n\
          join tokens without an invitation admit nobody; use `pingward token create follower` or `pingward nodes admit KEY`"
     } else {
         "any key can join, unless it was expelled or replaced"
@@ -149,7 +149,9 @@ mod tests {
         let mut settings = Settings::default();
         assert!(admission_text(&settings).starts_with("cluster.admission = open from now on: any key can join"));
         settings.set(ADMISSION, "invited").unwrap();
-        assert!(admission_text(&settings).starts_with("cluster.admission = invited from now on: the members stay"));
+        assert!(
+            admission_text(&settings).starts_with("cluster.admission = invited from now on: the present nodes stay")
+        );
     }
 
     #[test]

@@ -9,6 +9,7 @@ use commands::text::{Columns, field, pluralize, short};
 /// Show the order in which the last round pinged the followers
 ///
 /// The order of the current round is secret: a node that knew its turn could be up only at that moment.
+/// Nodes from a list are in the queue too, but get only checks and no pings.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward queue --limit 1000")]
@@ -38,11 +39,11 @@ fn queue_text(answer: &view::Queue) -> String {
     }
     let empty = match &answer.outdated {
         Some(outdated) => {
-            let members = pluralize(&outdated.members, "member", "members");
+            let members = pluralize(&outdated.members, "node", "nodes");
             let range = field(&outdated.accept_versions);
             format!("the queue is empty: the cluster accepts only versions {range}, which excludes {members}")
         }
-        None => "the queue is empty: no follower has joined yet".into(),
+        None => "the queue is empty: no follower has joined yet, and no list has a node".into(),
     };
     columns.text(&empty)
 }
@@ -71,13 +72,13 @@ turn  name        key       standing   address
         );
         check(
             &queue_text(&decode(&json!({ "round": 3, "queue": [] })).unwrap()),
-            "the queue is empty: no follower has joined yet\n",
+            "the queue is empty: no follower has joined yet, and no list has a node\n",
         );
         let outdated =
             json!({ "round": 3, "queue": [], "outdated": { "members": 5, "accept_versions": ">=0.2, <0.3" } });
         check(
             &queue_text(&decode(&outdated).unwrap()),
-            "the queue is empty: the cluster accepts only versions >=0.2, <0.3, which excludes 5 members\n",
+            "the queue is empty: the cluster accepts only versions >=0.2, <0.3, which excludes 5 nodes\n",
         );
     }
 }

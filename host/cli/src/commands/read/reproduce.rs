@@ -76,7 +76,7 @@ async fn fetch(api: &ApiClient, round: u64, slot: Slot) -> Result<RecordedCall, 
     while inputs.members.len() < inputs.population {
         let members = page(inputs.members.len()).await?.members;
         if members.is_empty() {
-            return Err(Failure::new("the super sent only some of the members", "ask another super"));
+            return Err(Failure::new("the super sent only some of the nodes", "ask another super"));
         }
         inputs.members.extend(members);
     }
@@ -110,7 +110,7 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
     output.print(&json!({ "node": recorded.node, "calls": results }), |_| {
         let call = |call: &ReplayedCall| {
             let ReplayedCall { slot, name, round, members, decision, policy, input, .. } = call;
-            let members = pluralize(members, "member", "members");
+            let members = pluralize(members, "node", "nodes");
             let result = if call.repeated {
                 format!("the same answer for {members}, byte for byte")
             } else {
@@ -165,7 +165,7 @@ impl RecordedCall {
         let limits = LimitSettings { deadline_ms: DEADLINE_MS, ..inputs.settings.policy_limits() };
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, &limits)
             .map_err(|findings| findings.to_string())?;
-        let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its members")?;
+        let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
         // Whether a call ends in time depends on the machine.
         let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());
         let decision = match (derive(&inputs, &policy), &view.fault) {

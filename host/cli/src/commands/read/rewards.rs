@@ -6,7 +6,10 @@ use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, short};
 
-/// Show what each node has earned, claimed, been paid and lost
+/// Show each node's balance, claims, payouts and penalties
+///
+/// The balance is the earned points that are neither claimed nor paid out. JSON and --sort call it `earned`.
+/// `pingward earnings` shows what a node earned in a period.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward rewards --sort=-earned
@@ -32,7 +35,7 @@ impl Rewards {
 fn rewards_text(answer: &view::Rewards) -> String {
     // Only operators see addresses, unless the supers publish them.
     let has_addresses = answer.rewards.iter().any(|row| row.address.is_some());
-    let mut headings = vec!["name", "key", "earned", "claimed", "penalties"];
+    let mut headings = vec!["name", "key", "balance", "claimed", "penalties"];
     let has_payouts = answer.rewards.iter().any(|row| row.paid_out > 0);
     headings.extend(has_payouts.then_some("paid out").into_iter().chain(has_addresses.then_some("address")));
     let mut columns = Columns::new(&headings);
@@ -63,8 +66,8 @@ mod tests {
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "
-name  key       earned  claimed  penalties  paid out
-a     8a88e3dd  30      5        1          9
+name  key       balance  claimed  penalties  paid out
+a     8a88e3dd  30       5        1          9
 total issued: 45
 ",
         );

@@ -143,8 +143,8 @@ impl AcceptRound {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
         let message = |answer: &Accepted| {
-            let up = pluralize(&answer.up, "member", "members");
-            format!("accepted: the new baseline is the {up} that answered in round {}", field(&answer.round))
+            let up = pluralize(&answer.up, "node", "nodes");
+            format!("accepted: the new baseline is the {up} that served in round {}", field(&answer.round))
         };
         self.connection
             .send_change(&self.connection.operator_api()?, (Method::POST, "/v1/rounds/accept"), &body, message)

@@ -63,10 +63,11 @@ impl Reported {
         let last = watched.condition.clone().unwrap_or_default();
         let Some(condition) = detail.and_then(|detail| last.updated(detail, offline_after)) else {
             let is_new = !last.is_retired && !std::mem::replace(&mut watched.has_removal_alert, true);
-            return Vec::from_iter(is_new.then(|| subject.notification(Kind::Alert, "is not a member", None)));
+            return Vec::from_iter(is_new.then(|| subject.notification(Kind::Alert, "is not in the network", None)));
         };
         let is_back = std::mem::take(&mut watched.has_removal_alert);
-        let mut all = Vec::from_iter(is_back.then(|| subject.notification(Kind::Resolved, "is a member again", None)));
+        let mut all =
+            Vec::from_iter(is_back.then(|| subject.notification(Kind::Resolved, "is in the network again", None)));
         let before = watched.condition.take().unwrap_or_else(|| condition.without_problems());
         all.extend(condition.changes_since(&before, subject));
         watched.condition = Some(condition);
