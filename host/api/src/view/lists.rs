@@ -170,7 +170,7 @@ pub struct ListChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SkippedRows {
     /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
-    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `expelled` or `retired`.
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled` or `retired`.
     pub reason: Cow<'static, str>,
     /// The reason in words.
     pub text: String,

@@ -230,9 +230,14 @@ impl Endpoint {
         SCHEMES.iter().find(|(_, transport, port)| (*transport, *port) == wanted).map(|(name, ..)| *name)
     }
 
-    /// Its URL without the scheme, and without a usual port. One server has the same place over HTTP and HTTPS.
+    /// Its host, port and path, without a usual port. One server has the same place over HTTP and HTTPS, however it is written.
     pub fn place(&self) -> String {
-        let address = if self.scheme_of_usual_port().is_some() { self.host.to_string() } else { self.address() };
+        let is_usual = |(.., port): &(&str, Transport, Option<u16>)| *port == Some(self.service.port);
+        self.without_scheme(!SCHEMES.iter().any(is_usual))
+    }
+
+    fn without_scheme(&self, has_port: bool) -> String {
+        let address = if has_port { self.address() } else { self.host.to_string() };
         address + &self.service.path
     }
 
@@ -274,7 +279,7 @@ impl fmt::Display for Endpoint {
         if let Some(scheme) = self.scheme_of_usual_port().or(self.service.scheme.map(Transport::name)) {
             write!(f, "{scheme}://")?;
         }
-        f.write_str(&self.place())
+        f.write_str(&self.without_scheme(self.scheme_of_usual_port().is_none()))
     }
 }
 
@@ -400,15 +405,18 @@ impl Profile {
 }
 
 impl State {
-    /// Checks that an endpoint is valid, and approved for no other member.
+    /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
         endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
         // From feature level 7 on, one server can be several members, each with its own path.
         let conflicts = |own: &Endpoint| {
             if self.has_level(FeatureLevel::SEVEN) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
         };
-        let has_it =
-            |member: &Member| member.profile.approved_endpoint().is_some_and(conflicts) && !member.is_dropped();
+        let place = endpoint.place();
+        let has_it = |member: &Member| {
+            let Some(own) = member.profile.approved_endpoint() else { return false };
+            conflicts(own) && !member.is_dropped() || member.is_claimed() && own.place() == place
+        };
         let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
         if let Some((other, _)) = holder {
             return Err(Rejection::EndpointTaken { node: *other });
@@ -497,6 +505,9 @@ mod tests {
         }
         let [plain, secure] = ["HTTP://A.org:80/debian/", "https://a.org/debian"].map(|text| parse(text).unwrap());
         assert_eq!([plain.place(), secure.place()], ["a.org/debian"; 2]);
+        for text in ["tls://a.org:443/debian", "a.org:80/debian"] {
+            assert_eq!(parse(text).map(|it| (it.place(), it.to_string())), Ok((plain.place(), text.into())));
+        }
         assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Https)), [Transport::Http, Transport::Https]);
         assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Tcp)), [Transport::Tcp, Transport::Tls]);
         assert_eq!(parse("rsync://a.org/debian"), Err(ServiceError::Scheme));

@@ -5,7 +5,7 @@
 //! makes the members equal to it.
 //!
 //! Invariants: a listed member earns nothing until it has an owner. From then on, no operator gives it another owner or another
-//! server, or gives its server to another listed member.
+//! server, or gives its server to another member.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -23,6 +23,9 @@ use crate::{ChangeSubject, ClusterEvent, Effects, Ip, NodeId, Rejection, Reply, 
 
 pub mod rows;
 pub mod sync;
+
+/// Why a dropped member can be neither claimed nor taken over.
+pub(crate) const DROPPED: &str = "the node: its row has left its list; an operator must put the row back first";
 
 /// A member's row in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -85,6 +88,11 @@ impl Member {
     /// Whether it is listed and has no owner yet, and so earns nothing.
     pub fn is_unclaimed(&self) -> bool {
         self.is_listed() && self.owner_key().is_none()
+    }
+
+    /// Whether it is listed and has an owner.
+    pub fn is_claimed(&self) -> bool {
+        self.is_listed() && self.owner_key().is_some()
     }
 
     /// Whether its row has left its list.
@@ -157,10 +165,15 @@ impl State {
             None if !member.is_listed() => {
                 "the node: it runs a follower, whose key sets an owner with `pingward owner set`"
             }
+            None if member.is_dropped() => DROPPED,
             None if owner == node || NodeId::checked(owner.0).is_err() => {
                 "the owner: name a valid key other than the node's"
             }
-            None => return Ok(true),
+            None => {
+                // Another list can have the same server, and its owner may have claimed it there.
+                member.profile.approved_endpoint().map_or(Ok(()), |endpoint| self.check_endpoint(node, endpoint))?;
+                return Ok(true);
+            }
         };
         Err(Rejection::Malformed { what: what.into() })
     }

@@ -24,7 +24,7 @@ impl State {
             return Some("it is on a list: take its row out, and sync the list first".into());
         }
         // Its server could otherwise be listed again at once, for another owner.
-        if member.is_listed() && !member.is_unclaimed() && member.retirement().is_none() {
+        if member.is_claimed() && member.retirement().is_none() {
             return Some("an owner has claimed it: it is forgotten after `guardrails.forget_days`".into());
         }
         if !hot.queue_state.is_out() {

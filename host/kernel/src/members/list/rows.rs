@@ -51,6 +51,7 @@ pub enum Skip {
     ClaimedElsewhere,
     MovesClaimed,
     TakenOver,
+    IdInUse,
     Expelled,
     Retired,
 }
@@ -70,6 +71,7 @@ impl Skip {
             Self::ClaimedElsewhere => "claimed_elsewhere",
             Self::MovesClaimed => "moves_claimed",
             Self::TakenOver => "taken_over",
+            Self::IdInUse => "id_in_use",
             Self::Expelled => "expelled",
             Self::Retired => "retired",
         }
@@ -91,6 +93,7 @@ impl fmt::Display for Skip {
                 f.write_str("an owner has claimed this id, so it keeps its host and path; give the new URL a new id")
             }
             Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
+            Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),
         }
@@ -127,7 +130,7 @@ impl ListRow {
         let host = match &self.endpoint.host {
             _ if is_member_name(&self.id) => return self.id.clone(),
             Host::Name(name) => name.clone(),
-            Host::Ip(ip) => core::net::IpAddr::from(*ip).to_string().replace(':', "-"),
+            Host::Ip(ip) => core::net::IpAddr::from(*ip).to_string().trim_matches(':').replace(':', "-"),
         };
         if is_member_name(&host) { host } else { String::new() }
     }

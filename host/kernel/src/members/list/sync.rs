@@ -121,7 +121,7 @@ impl<'a> Neighbours<'a> {
         let mut all = Self { state, list, own: BTreeMap::new(), taken: BTreeSet::new(), claimed: BTreeMap::new() };
         for (node, member) in state.members.iter() {
             let Some(endpoint) = member.profile.approved_endpoint() else { continue };
-            if member.is_listed() && !member.is_unclaimed() {
+            if member.is_claimed() {
                 all.claimed.insert(endpoint.place(), *node);
             }
             if let Some(entry) = member.list_entry().filter(|entry| entry.list == list) {
@@ -140,13 +140,13 @@ impl<'a> Neighbours<'a> {
             Err(AdmissionError::Replaced(_)) => return Err(Skip::TakenOver),
             Err(_) => return Err(Skip::Expelled),
             Ok(()) if self.state.is_retired(&node) => return Err(Skip::Retired),
-            // Only a faulty super can have let this key join.
-            Ok(()) if known.is_none() && !self.state.is_free_key(&node) => return Err(Skip::TakenOver),
+            // The return of a payout's row has brought a forgotten member back, without its URL.
+            Ok(()) if known.is_none() && !self.state.is_free_key(&node) => return Err(Skip::IdInUse),
             Ok(()) => {}
         }
         let (place, member) = (row.endpoint.place(), known.map(|(_, member)| member));
         let is_claimed_here = self.claimed.get(&place).map(|holder| *holder == node);
-        if member.is_some_and(|member| !member.is_unclaimed()) && is_claimed_here != Some(true) {
+        if member.is_some_and(Member::is_claimed) && is_claimed_here != Some(true) {
             return Err(Skip::MovesClaimed);
         }
         if is_claimed_here == Some(false) {
@@ -265,7 +265,7 @@ impl State {
     fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, fx: &mut Effects) {
         let settled = self.meta.settled;
         if !self.members.contains_key(&node) {
-            self.add_listed_member(node, fx);
+            self.add_listed_member(node);
         }
         let Some(member) = self.members.get_mut(&node) else { return };
         let entry = ListEntry { list: list.into(), id: row.id.clone(), is_dropped: false, labels: row.labels.clone() };
@@ -280,11 +280,12 @@ impl State {
         fx.store_hot(member.profile.number);
     }
 
-    fn add_listed_member(&mut self, node: NodeId, fx: &mut Effects) {
+    /// A forgotten member does not get its owner back, because its id may now stand for another server.
+    fn add_listed_member(&mut self, node: NodeId) {
         let join = Join {
             node,
             name: String::new(),
-            version: ProtocolVersion::OURS,
+            version: ProtocolVersion::default(),
             software: String::new(),
             ip: placeholder_ip(&node),
             port: 0,
@@ -295,7 +296,6 @@ impl State {
         };
         let group = self.update_network_group(&join);
         self.add_member(&join, group, join.now_ms);
-        self.restore_owner(node, fx);
         if let Some(member) = self.members.get_mut(&node) {
             member.hot.left_at = self.meta.settled;
         }

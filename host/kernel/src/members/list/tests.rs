@@ -226,6 +226,62 @@ fn no_operator_redirects_the_pay_of_a_claimed_member() {
 }
 
 #[test]
+fn the_server_of_a_claimed_member_goes_to_no_follower_and_no_second_owner() {
+    let mut world = World::with_list("enforce", "ab");
+    let twin = world.state.plan_sync("other", prepare(&rows(&["a https://a.org"]))).unwrap();
+    world.operate("", Operation::ChangeList(twin.parts().remove(0).into())).reply.unwrap();
+    world.claim_listed("a");
+    world.join_key(7).unwrap();
+    world.sync_letters("");
+    let approve = |url| Operation::ApproveEndpoint { node: id(7), endpoint: Endpoint::parse(url, "").ok() };
+    let verify = |node| Operation::VerifyOwner { node, owner: id(9) };
+    for operation in [approve("http://a.org"), approve("tcp://a.org:80"), verify(key_of("other", "a"))] {
+        assert_eq!(world.operate("", operation).reply, Err(Rejection::EndpointTaken { node: key("a") }));
+    }
+    assert_eq!(world.operate("", verify(key("b"))).reply, Err(Rejection::Malformed { what: DROPPED.into() }));
+    world.operate("", approve("http://b.org")).reply.unwrap();
+}
+
+#[test]
+fn an_owner_cannot_undo_a_drop_with_a_follower() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+    let fields = |sequence| format!(r#""node":"{}","sequence":{sequence},"new_key":"{}""#, key("a"), id(7));
+    world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 7], &fields(1)).unwrap();
+    world.sync_letters("b");
+    world.check_listed(1, "");
+    assert!(world.listed("a").is_dropped() && !world.state.members.contains_key(&id(7)));
+    assert!(world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 7], &fields(2)).is_err());
+}
+
+#[test]
+fn a_forgotten_id_returns_without_its_owner() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+    world.sync_letters("b");
+    world.change_meta(|meta| (meta.settings.forget_days, meta.settings.interval_ms) = (1, 3_600_000));
+    world.check_listed(30, "");
+    assert!(!world.state.members.contains_key(&key("a")));
+    world.sync(&["a http://elsewhere.org", "b http://b.org"]);
+    assert!(world.listed("a").is_unclaimed());
+}
+
+#[test]
+fn a_restore_lists_a_row_that_it_could_not_add() {
+    let mut world = World::with_list("enforce", "a");
+    world.join_key(7).unwrap();
+    let approve = |url| Operation::ApproveEndpoint { node: id(7), endpoint: Endpoint::parse(url, "").ok() };
+    world.operate("", approve("http://b.org")).reply.unwrap();
+    let mut later = world.clone();
+    later.operate("", approve("http://c.org")).reply.unwrap();
+    later.sync_letters("ab");
+    later.check_listed(1, "");
+    world.restore_backup(9, Some(&later));
+    let lists: Vec<_> = world.state.restore_differences().filter(|it| it.subject == Subject::Lists).collect();
+    assert!(matches!(&lists[..], [it] if !it.is_applied && it.detail.contains("http://b.org")), "{lists:?}");
+}
+
+#[test]
 fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
     let mut world = World::with_checks("enforce", "");
     world.sync(&["a http://a.org country=DE"]);

@@ -168,6 +168,10 @@ impl State {
     ) -> Result<(), Rejection> {
         self.check_key(node).map_err(Rejection::Admission)?;
         let owner = member.owner_key().ok_or(Rejection::Key(KeyError::NoOwner))?;
+        // The follower would bring back a server that the operator has taken off the list.
+        if member.is_dropped() {
+            return Err(Rejection::Malformed { what: crate::members::list::DROPPED.into() });
+        }
         if let Some(next) = self.next_key(node) {
             return Err(Rejection::Key(KeyError::Replacing(next)));
         }
@@ -205,8 +209,9 @@ impl State {
     /// Replaces the keys whose owners have asked for it. Call this before the queue is rebuilt.
     pub(crate) fn replace_keys(&mut self, fx: &mut Effects) {
         for (old, new) in self.meta.key_replacements.take().unwrap_or_default() {
-            // Since the request, an operator may have expelled either key, or given the new one a role.
-            if self.check_key(&old).is_err() || self.is_retired(&old) {
+            // Since the request, an operator may have expelled either key, dropped the row, or given the new key a role.
+            let is_dropped = self.members.get(&old).is_some_and(Member::is_dropped);
+            if self.check_key(&old).is_err() || self.is_retired(&old) || is_dropped {
                 continue;
             }
             if self.is_free_key(&new) {

@@ -202,7 +202,11 @@ impl Comparison<'_> {
     fn compare_member(&mut self, node: &NodeId, then: &Member) {
         let now = self.now.members.get(node);
         self.compare_hot(node, now, &then.hot);
-        let Some(now) = now else { return self.lose(Subject::Joins, node, then.profile.name.clone()) };
+        let Some(now) = now else {
+            let Some(row) = then.list_row() else { return self.lose(Subject::Joins, node, then.profile.name.clone()) };
+            let owner = then.owner_key().map(|key| format!(", and verify its owner {key}")).unwrap_or_default();
+            return self.lose(Subject::Lists, node, format!("sync the list of {} again{owner}", row.endpoint));
+        };
         let Profile {
             class,
             owner,

@@ -227,7 +227,10 @@ impl State {
                 let rounds = self.meta.settings.ban_rounds(*rounds);
                 return self.ban_node(*node, rounds, Decision { reason, ..decision }, fx).is_ok();
             }
-            Recovery::List(change) => return self.change_list(change, decision, fx).is_ok(),
+            Recovery::List(change) => {
+                let count = (change.dropped.len() + change.rows.len()) as u64;
+                return self.change_list(change, decision, fx) == Ok(Reply::Changed { count });
+            }
             Recovery::Labels(node, labels) => {
                 let Some(member) = self.members.get_mut(node) else { return false };
                 member.profile.labels.clone_from(labels);
