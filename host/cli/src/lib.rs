@@ -8,6 +8,7 @@
 mod allocator;
 mod commands;
 pub mod demo;
+mod list_file;
 mod progress_bar;
 mod spreadsheet;
 #[cfg(test)]

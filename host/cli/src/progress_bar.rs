@@ -8,8 +8,10 @@ use commands::text::{format_duration, write_progress};
 const BAR_CHARS: u64 = 24;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Shows how many rounds are done. The line is erased when the bar is dropped.
+/// Shows how many rounds or other items are done. The line is erased when the bar is dropped.
 pub struct ProgressBar {
+    /// The plural of what is counted.
+    unit: &'static str,
     total: u64,
     started: Instant,
     drawn: Instant,
@@ -19,7 +21,11 @@ pub struct ProgressBar {
 
 impl ProgressBar {
     pub fn new(total: u64) -> Self {
-        Self { total: total.max(1), started: Instant::now(), drawn: Instant::now(), width: 0 }
+        Self::counting("rounds", total)
+    }
+
+    pub fn counting(unit: &'static str, total: u64) -> Self {
+        Self { unit, total: total.max(1), started: Instant::now(), drawn: Instant::now(), width: 0 }
     }
 
     pub fn show(&mut self, done: u64) {
@@ -29,7 +35,7 @@ impl ProgressBar {
         let (done, total) = (done.min(self.total), self.total);
         let bar: String = (0..BAR_CHARS).map(|at| if at < done * BAR_CHARS / total { '#' } else { '-' }).collect();
         let left = format_duration((self.started.elapsed().as_millis() as u64).saturating_mul(total - done) / done);
-        let line = format!("[{bar}] {done} of {total} rounds, {left} left");
+        let line = format!("[{bar}] {done} of {total} {}, {left} left", self.unit);
         (self.drawn, self.width) = (Instant::now(), self.width.max(line.len()));
         write_progress(&format!("{line:0$}", self.width));
     }

@@ -31,6 +31,7 @@ mod formats;
 mod history_reach;
 mod joining;
 mod languages;
+mod listed;
 mod log_and_shutdown;
 mod orchestration;
 mod outputs;

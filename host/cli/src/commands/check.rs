@@ -1,5 +1,6 @@
-//! `check`: carries out one check from this machine, with the same code as a super.
+//! `check`: checks a service or a list from this machine, with the same code as a super.
 
+mod list;
 mod report;
 mod url;
 
@@ -22,27 +23,42 @@ use net::cluster_time::system_time_ms;
 use probe::Prober;
 use serde_json::{Map, Value};
 
+use self::list::ListCheck;
 use self::report::Report;
-use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK};
+pub(super) use self::report::redirect_target;
+use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK, default_component};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::list_file::{ColumnOptions, ListFile, ReadingOptions};
 
 const DEFAULT_TIMEOUT: &str = "2500ms";
 
-/// Try a check on a service from this machine, without a node
+/// Try a check on a service or a list from this machine, without a node
 ///
-/// The exit code is 0 only if the service passes.
+/// The exit code is 0 only if every checked service passes. A list is CSV or JSON with a column `url`, or has one URL
+/// per line. Its table shows the failures first. As in `pingward nodes sync`, URLs that differ only in their scheme are
+/// one service, which is checked with TLS.
 ///
 /// The request and the verdict are those of a super. Unlike a super, this command dials any address and port.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward check https://mirror.example.org/debian --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'
+  pingward check --from mirrors.csv --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}'
   pingward check tcp://192.0.2.7:6379 --policy-config '{\"send\":\"PING\\r\\n\",\"expect\":\"+PONG\"}'
   pingward check ntp://time.example.org
   pingward check udp://192.0.2.7:53 --component my-check.wasm")]
 pub struct Options {
     /// The service: `SCHEME://HOST[:PORT][/PREFIX]`, with the scheme http, https, tcp, tls, udp or ntp. The prefix comes
     /// before the check's own path, like `service.path`
-    url: String,
+    #[arg(required_unless_present = "from", conflicts_with_all = ["from", "url_column", "include_commented", "concurrency"])]
+    url: Option<String>,
+    /// Check every URL of this list, each with its own scheme
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "seed"])]
+    from: Option<PathBuf>,
+    #[command(flatten)]
+    reading: ReadingOptions,
+    /// How many URLs of the list are checked at a time
+    #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u8).range(1..=128))]
+    concurrency: u8,
     /// The check: a component file, or builtin:NAME. The default is check-http, check-tcp or check-ntp, by the scheme
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
@@ -64,8 +80,16 @@ pub struct Options {
 
 impl Options {
     pub fn run(self) -> Result<ExitCode, Failure> {
-        let url = ServiceUrl::parse(&self.url, self.name.as_deref().unwrap_or_default())?;
-        let component = self.component.unwrap_or_else(|| url.default_component().into());
+        let Some(file) = &self.from else { return self.check_one() };
+        let file = ListFile::read(file, &self.reading, &ColumnOptions::none())?;
+        let (config, timeout) = (read_config(&self.config)?, Duration::from_millis(self.timeout));
+        ListCheck { component: self.component, config, timeout, concurrency: self.concurrency.into() }
+            .run(file, self.output)
+    }
+
+    fn check_one(self) -> Result<ExitCode, Failure> {
+        let url = ServiceUrl::parse(self.url.as_deref().unwrap_or_default(), self.name.as_deref().unwrap_or_default())?;
+        let component = self.component.unwrap_or_else(|| default_component(url.transport).into());
         let config = with_tls(read_config(&self.config)?, &component, url.transport);
         let check = admit(&component, &config)?;
         url.require_transport(check.description.transport.unwrap_or(url.transport))?;

@@ -14,8 +14,8 @@ pub struct TermsOptions {
     /// The public key that owns the new follower's points
     #[arg(long, value_name = "KEY", value_parser = owner)]
     pub owner: Option<String>,
-    /// Where supers check the new follower's service; needs the role admin
-    #[arg(long, value_name = "HOST:PORT[/PATH]", value_parser = endpoint)]
+    /// Where supers check the new follower's service: a URL, or HOST:PORT[/PATH]; needs the role admin
+    #[arg(long, value_name = "URL", value_parser = endpoint)]
     pub endpoint: Option<String>,
     /// DNS name for the header Host and for TLS; the default is the endpoint's host
     #[arg(long = "endpoint-name", alias = "server-name", value_name = "NAME", requires = "endpoint", value_parser = server_name)]

@@ -17,7 +17,7 @@ use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
-use crate::options::values::{assignment, role, server_name, service_path};
+use crate::options::values::{assignment, name, role, server_name, service_path};
 use crate::program::Program;
 use crate::text::{note, pairs};
 
@@ -37,7 +37,7 @@ const DEFAULT_CLUSTER: &str = "lab";
   pingward init --role super --dir super-1
   pingward init --dir follower-1
   pingward init --role follower --dir f --rest 127.0.0.1:8090 --connect-port 7190 --super 10.0.0.1:7001
-  pingward init --dir follower-2 --service-port 443 --service-path /debian --service-name mirror.example.org
+  pingward init --dir follower-2 --service-port 443 --service-tls --service-name mirror.example.org
   pingward init --role super --dir lab --set round.interval_ms=1000")]
 pub struct Init {
     /// The node's role; the default is the role in the name of its folder
@@ -85,6 +85,9 @@ pub struct NodeOptions {
     /// DNS name of the service, for the header Host and for TLS
     #[arg(long, value_name = "NAME", requires = "service_port", value_parser = server_name)]
     service_name: Option<String>,
+    /// The service speaks HTTPS or TLS, even if the cluster's check does not demand it
+    #[arg(long, requires = "service_port")]
+    service_tls: bool,
     /// Set any other config key, with its value as in the file; repeatable
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE", value_parser = assignment)]
     set: Vec<(String, String)>,
@@ -102,6 +105,7 @@ impl NodeOptions {
             ("service.port", self.service_port.map(|port| port.to_string())),
             ("service.path", self.service_path.clone()),
             ("service.name", self.service_name.clone()),
+            ("service.tls", self.service_tls.then(|| "true".into())),
         ];
         let mut wanted: BTreeMap<_, _> = named.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         wanted.extend(self.set.iter().map(|(key, value)| (key.as_str(), value.clone())));
@@ -123,10 +127,6 @@ pub struct NewNode {
     /// The address by which others know this machine.
     pub own_ip: Option<IpAddr>,
     pub options: NodeOptions,
-}
-
-fn name(text: &str) -> Result<String, String> {
-    if is_name(text) { Ok(text.into()) } else { Err("use 1 to 32 characters of a-z, 0-9 and -".into()) }
 }
 
 fn quoted(text: &str) -> String {
@@ -263,6 +263,7 @@ impl NewNode {
         values.extend(self.options.service_port.map(|port| ("service.port", port.to_string())));
         values.extend(self.options.service_path.as_deref().map(|path| ("service.path", quoted(path))));
         values.extend(self.options.service_name.as_deref().map(|name| ("service.name", quoted(name))));
+        values.extend(self.options.service_tls.then(|| ("service.tls", "true".into())));
         match self.role {
             Role::Super => {
                 values.insert("listen.grpc", quoted(self.options.grpc.as_deref().unwrap_or("127.0.0.1:7001")));
@@ -436,10 +437,13 @@ mod tests {
             service_port: Some(443),
             service_path: service_path("debian/").ok(),
             service_name: server_name("Mirror.example.org").ok(),
+            service_tls: true,
             ..NodeOptions::default()
         };
         let config = |role| Init { node: node.clone(), ..init(role, Path::new("")) }.plan(&PROGRAM).unwrap().config();
-        assert_eq!(config(Role::Follower).unwrap().service, Service::new(443, "/debian", "mirror.example.org").ok());
+        let service = config(Role::Follower).unwrap().service.unwrap();
+        assert!(service.scheme.is_some());
+        assert_eq!(Ok(Service { scheme: None, ..service }), Service::new(443, "/debian", "mirror.example.org"));
         assert!(config(Role::Super).unwrap_err().is_usage_error);
     }
 

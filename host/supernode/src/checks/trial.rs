@@ -116,7 +116,9 @@ impl Checker {
     async fn run_trial(&self, trial: Trial, endpoint: Result<Endpoint, Verdict>) -> TrialResult {
         let (url, result) = match endpoint {
             Ok(endpoint) => {
-                (Some(format!("{}://{endpoint}", trial.transport.name())), self.dial(trial, endpoint).await)
+                let (scheme, path) = (endpoint.transport(trial.transport), &endpoint.service.path);
+                let url = format!("{scheme}://{}{path}", endpoint.address());
+                (Some(url), self.dial(trial, endpoint).await)
             }
             Err(verdict) => (None, Err(verdict)),
         };

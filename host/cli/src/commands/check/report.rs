@@ -99,8 +99,6 @@ impl Report {
     pub fn hint(&self) -> Option<String> {
         let (service, reason) = (&self.url.endpoint.service, HostReason::from_code(self.verdict.reason));
         let reply = self.exchange.reply.as_ref().ok();
-        let redirect = reply.filter(|reply| (300..400).contains(&reply.status));
-        let location = redirect.and_then(|reply| reply.headers.iter().find(|(name, _)| name == "location"));
         if self.verdict.outcome == CheckOutcome::Passed {
             let port = service.port;
             let is_allowed = DEFAULT_PORTS.iter().any(|ports| ports.contains(&port));
@@ -113,8 +111,8 @@ impl Report {
                  all, so that file also needs the public ones"
                     .into(),
             )
-        } else if let Some((_, location)) = location {
-            Some(format!("the service redirects to {location:.200}"))
+        } else if let Some(target) = reply.and_then(redirect_target) {
+            Some(format!("the service redirects to {target}"))
         } else if reply.is_some_and(|reply| reply.status == 404) && self.request.path == "/" && !service.path.is_empty()
         {
             let path = &service.path;
@@ -125,6 +123,12 @@ impl Report {
             None
         }
     }
+}
+
+/// The start of the URL to which a reply redirects.
+pub fn redirect_target(reply: &Reply) -> Option<String> {
+    let (_, target) = reply.headers.iter().find(|(name, _)| name == "location")?;
+    (300..400).contains(&reply.status).then(|| format!("{target:.200}"))
 }
 
 /// The size and the first bytes: as text if they are UTF-8 without control characters, and otherwise in hex.

@@ -8,16 +8,6 @@ pub const HTTP_CHECK: &str = "builtin:check-http";
 pub const TCP_CHECK: &str = "builtin:check-tcp";
 const NTP_CHECK: &str = "builtin:check-ntp";
 
-/// Each scheme with its transport and its default port.
-const SCHEMES: [(&str, Transport, Option<u16>); 6] = [
-    ("http", Transport::Http, Some(80)),
-    ("https", Transport::Https, Some(443)),
-    ("tcp", Transport::Tcp, None),
-    ("tls", Transport::Tls, None),
-    ("udp", Transport::Udp, None),
-    ("ntp", Transport::Udp, Some(123)),
-];
-
 const FORM: &str =
     "write SCHEME://HOST[:PORT][/PREFIX] with http, https, tcp, tls, udp or ntp, and an IPv6 address in brackets";
 const OWN_PATH: &str =
@@ -32,47 +22,20 @@ pub struct ServiceUrl {
 impl ServiceUrl {
     /// `name` is the one for `Host` and TLS, and may be empty.
     pub fn parse(text: &str, name: &str) -> Result<Self, Failure> {
-        let (scheme, rest) = text.split_once("://").ok_or_else(|| Failure::usage("the URL has no scheme", FORM))?;
-        let known = SCHEMES.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(scheme));
-        let (scheme, transport, default_port) =
-            known.ok_or_else(|| Failure::usage(format!("no check uses the scheme `{scheme}`"), FORM))?;
-        if rest.contains(['?', '#']) {
-            return Err(Failure::usage("the URL has a query or a fragment", OWN_PATH));
+        let endpoint = Endpoint::parse_url(text, name).map_err(|error| explain(error, text))?;
+        let transport = own_transport(&endpoint);
+        if !transport.is_http() && !endpoint.service.path.is_empty() {
+            return Err(Failure::usage(
+                format!("a check over {transport} has no path"),
+                "remove the path from the URL",
+            ));
         }
-        let (address, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        if address.contains('@') {
-            let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"…\"}}";
-            return Err(Failure::usage("the URL has a user name", hint));
-        }
-        if !transport.is_http() && !prefix.is_empty() {
-            return Err(Failure::usage(format!("a check over {scheme} has no path"), "remove the path from the URL"));
-        }
-        let has_port = address.contains(':') && !address.ends_with(']');
-        let address = match default_port {
-            _ if has_port => address.to_owned(),
-            Some(port) => format!("{address}:{port}"),
-            None => return Err(Failure::usage("the URL has no port", format!("write {scheme}://HOST:PORT"))),
-        };
-        let endpoint = Endpoint::parse(&format!("{address}/{prefix}"), name).map_err(|error| match error {
-            ServiceError::Endpoint => Failure::usage("the URL's host is neither a DNS name nor an IP address", FORM),
-            ServiceError::Port => Failure::usage(error.to_string(), FORM),
-            ServiceError::Path => Failure::usage(error.to_string(), OWN_PATH),
-            ServiceError::Name => Failure::usage(error.to_string(), "correct --name, or leave it out"),
-        })?;
         Ok(Self { transport, endpoint })
     }
 
-    pub const fn default_component(&self) -> &'static str {
-        match self.transport {
-            Transport::Http | Transport::Https => HTTP_CHECK,
-            Transport::Tcp | Transport::Tls => TCP_CHECK,
-            Transport::Udp => NTP_CHECK,
-        }
-    }
-
-    /// A super uses the transport of the check. With another one, a pass here would mean nothing.
+    /// The scheme decides only whether a check uses TLS. For another protocol, a result would mean nothing.
     pub fn require_transport(&self, of_check: Transport) -> Result<(), Failure> {
-        if of_check == self.transport {
+        if self.endpoint.transport(of_check) == self.transport {
             return Ok(());
         }
         let (wanted, named) = (of_check.name(), self.transport.name());
@@ -84,7 +47,42 @@ impl ServiceUrl {
 
     /// The URL of a request with this path.
     pub fn with_path(&self, path: &str) -> String {
-        format!("{}://{}{path}", self.transport.name(), self.endpoint)
+        format!("{}://{}{}{path}", self.transport.name(), self.endpoint.address(), self.endpoint.service.path)
+    }
+}
+
+/// Names the part of a URL that is wrong.
+fn explain(error: ServiceError, url: &str) -> Failure {
+    let Some((scheme, rest)) = url.split_once("://") else { return Failure::usage("the URL has no scheme", FORM) };
+    match error {
+        ServiceError::Scheme => Failure::usage(format!("no check uses the scheme `{scheme}`"), FORM),
+        ServiceError::Url if rest.contains(['?', '#']) => Failure::usage("the URL has a query or a fragment", OWN_PATH),
+        ServiceError::Url if rest.contains('@') => {
+            let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"…\"}}";
+            Failure::usage("the URL has a user name", hint)
+        }
+        ServiceError::Url | ServiceError::Endpoint => {
+            Failure::usage("the URL's host is neither a DNS name nor an IP address", FORM)
+        }
+        ServiceError::Port if !rest.contains(':') => {
+            Failure::usage("the URL has no port", format!("write {scheme}://HOST:PORT"))
+        }
+        ServiceError::Port => Failure::usage(error.to_string(), FORM),
+        ServiceError::Path => Failure::usage(error.to_string(), OWN_PATH),
+        ServiceError::Name => Failure::usage(error.to_string(), "correct --name, or leave it out"),
+    }
+}
+
+/// The scheme of an endpoint that was read from a URL, and so has one.
+pub fn own_transport(endpoint: &Endpoint) -> Transport {
+    endpoint.service.scheme.unwrap_or(Transport::Http)
+}
+
+pub const fn default_component(transport: Transport) -> &'static str {
+    match transport {
+        Transport::Http | Transport::Https => HTTP_CHECK,
+        Transport::Tcp | Transport::Tls => TCP_CHECK,
+        Transport::Udp => NTP_CHECK,
     }
 }
 
@@ -104,7 +102,7 @@ mod tests {
             ("udp://a.example:1123", "udp://a.example:1123", NTP_CHECK),
         ] {
             let url = ServiceUrl::parse(text, "").unwrap();
-            assert_eq!((url.with_path("").as_str(), url.default_component()), (full, component));
+            assert_eq!((url.with_path("").as_str(), default_component(url.transport)), (full, component));
         }
     }
 
@@ -132,6 +130,7 @@ mod tests {
     fn a_check_with_another_transport_is_refused() {
         let url = ServiceUrl::parse("http://a.example", "").unwrap();
         assert_eq!(url.require_transport(Transport::Http), Ok(()));
-        assert!(url.require_transport(Transport::Https).unwrap_err().hint.unwrap().contains("https://"));
+        assert_eq!(url.require_transport(Transport::Https), Ok(()));
+        assert!(url.require_transport(Transport::Tcp).unwrap_err().hint.unwrap().contains("tcp://"));
     }
 }

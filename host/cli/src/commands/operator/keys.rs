@@ -18,7 +18,10 @@ use commands::text::{Columns, field, time};
 use http::Method;
 use kernel::NodeId;
 
-/// Show the nodes; change, admit, expel or remove one
+use super::sync_list::SyncList;
+use super::verify_owner::VerifyOwner;
+
+/// Show the nodes; sync a list; change, admit, expel or remove one
 #[derive(Debug, Args)]
 pub struct NodesAndKeys {
     #[command(flatten)]
@@ -29,6 +32,8 @@ pub struct NodesAndKeys {
 
 #[derive(Debug, Subcommand)]
 enum KeysCommand {
+    Sync(SyncList),
+    Verify(VerifyOwner),
     Admit(Admit),
     Expel(Expel),
     Keys(Keys),
@@ -37,6 +42,8 @@ enum KeysCommand {
 impl NodesAndKeys {
     pub fn run(self) -> Result<(), Failure> {
         match self.keys {
+            Some(KeysCommand::Sync(sync)) => block_on(sync.run()),
+            Some(KeysCommand::Verify(verify)) => block_on(verify.run()),
             Some(KeysCommand::Admit(admit)) => block_on(admit.run()),
             Some(KeysCommand::Expel(expel)) => block_on(expel.run()),
             Some(KeysCommand::Keys(keys)) => block_on(keys.run()),
@@ -73,7 +80,7 @@ impl Admit {
         let body = AdmitBody { class, owner, endpoint, server_name, reason };
         let answer = api.send(Method::POST, &route, &body).await?;
         connection.output.show(&answer, |answer: &Changed| match answer.changed {
-            0 => format!("nothing changed: {key} is admitted or a member already\n"),
+            0 => format!("nothing changed: {key} is admitted, or has joined already\n"),
             _ => format!("admitted {key}; it joins when it next connects\n"),
         })
     }
@@ -81,7 +88,7 @@ impl Admit {
 
 /// Refuse a key, without a limit in time
 ///
-/// A member is disconnected and earns nothing more; its points can still be claimed. Only an admin can take this
+/// Its node is disconnected and earns nothing more; its points can still be claimed. Only an admin can take this
 /// back, with `pingward nodes admit`. For a limited time, use `pingward bans add`.
 ///
 /// In an open network, the node can return with a new key.
@@ -89,7 +96,7 @@ impl Admit {
 #[command(after_help = "Example:
   pingward nodes expel follower-3 --reason \"left the consortium\"")]
 struct Expel {
-    /// The key; for a member, also at least 8 digits of it, or its name
+    /// The key; for a node that has joined, also at least 8 digits of it, or its name
     key: String,
     /// Reason, stored in the change log and shown to the node's owner
     #[arg(long, value_parser = reason)]
@@ -104,7 +111,8 @@ impl Expel {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let key = resolve::node(&api, &self.key).await?;
-        self.confirm.ask(&format!("Expel {key}? Only an admin can take this back."))?;
+        let name = resolve::label(&api, key).await;
+        self.confirm.ask(&format!("Expel {name}? Only an admin can take this back."))?;
         let (route, body) = (format!("/v1/keys/{key}/expel"), ExpelBody { reason: self.reason });
         let answer = api.send(Method::POST, &route, &body).await?;
         self.connection.output.show(&answer, |answer: &Changed| match answer.changed {

@@ -1,9 +1,13 @@
 //! `pingward nodes set`: changes what an operator has assigned to a node.
 
+use std::collections::BTreeMap;
+
 use api::request::{ClassBody, EndpointBody, Reason};
+use api::view::{Changed, LabelsBody};
 use clap::{ArgGroup, Args};
 use http::Method;
 use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::members::labels::Labels;
 use serde::de::IgnoredAny;
 
 use crate::failure::Failure;
@@ -11,31 +15,41 @@ use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
 use crate::options::values::{reason, server_name};
 
-/// Set a node's class, or approve the endpoint of its service
+/// Set a node's class or labels, or approve the endpoint of its service
 ///
 /// The class is a number that policies can use. Supers check a service at the address from which its follower connects.
 /// An approved endpoint replaces that address and the service that the follower declares, so first make sure that it
 /// belongs to the node's owner.
+///
+/// Labels are public, and filter the pool and the list of nodes. They override those of the member's list.
 #[derive(Debug, Args)]
 #[command(
-    group = ArgGroup::new("change").required(true),
+    group = ArgGroup::new("change").required(true).multiple(true),
     after_help = "Examples:
   pingward nodes set follower-1 --class 2 --reason \"new hardware\"
-  pingward nodes set follower-1 --endpoint mirror.example.org:443/debian
+  pingward nodes set follower-1 --label country=DE --label weight=10
+  pingward nodes set follower-1 --remove-label weight
+  pingward nodes set follower-1 --endpoint https://mirror.example.org/debian
   pingward nodes set follower-1 --endpoint none"
 )]
 pub struct SetNode {
     /// The node's key, at least 8 digits of it, or its name
     node: String,
     /// The new class
-    #[arg(long, value_name = "N", group = "change")]
+    #[arg(long, value_name = "N", group = "change", conflicts_with = "endpoint")]
     class: Option<u32>,
-    /// Where supers check the node's service; `none` withdraws the approval
-    #[arg(long, value_name = "HOST:PORT[/PATH]", group = "change", value_parser = approval)]
+    /// Where supers check the node's service: a URL, or HOST:PORT[/PATH] for the check's own scheme; `none` withdraws the approval
+    #[arg(long, value_name = "URL", group = "change", value_parser = approval)]
     endpoint: Option<Approval>,
     /// DNS name for the header Host and for TLS; the default is the endpoint's host
-    #[arg(long, value_name = "NAME", conflicts_with = "class", value_parser = server_name)]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["class", "labels", "removed_labels"], value_parser = server_name)]
     endpoint_name: Option<String>,
+    /// Set a label, whose value may be a list with commas; repeatable
+    #[arg(long = "label", value_name = "KEY=VALUE", group = "change", conflicts_with_all = ["class", "endpoint"], value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Remove a label that was set with --label; repeatable
+    #[arg(long = "remove-label", value_name = "KEY", group = "change", conflicts_with_all = ["class", "endpoint"])]
+    removed_labels: Vec<String>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
@@ -53,14 +67,50 @@ fn approval(text: &str) -> Result<Approval, ServiceError> {
     if text == "none" { Ok(Approval::Withdrawn) } else { Endpoint::parse(text.trim(), "").map(Approval::Of) }
 }
 
+fn label(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as country=DE")?;
+    let pair = (key.trim().to_owned(), value.trim().to_owned());
+    if pair.1.is_empty() {
+        return Err("the value is missing; to remove a label, use --remove-label KEY".into());
+    }
+    Labels::new([pair.clone()]).map(|_| pair).map_err(|error| error.to_string())
+}
+
+/// The new value of each key; `None` removes the label.
+fn label_changes(
+    set: Vec<(String, String)>,
+    removed: Vec<String>,
+) -> Result<BTreeMap<String, Option<String>>, Failure> {
+    let set = set.into_iter().map(|(key, value)| (key, Some(value)));
+    let mut changes = BTreeMap::new();
+    for (key, value) in set.chain(removed.into_iter().map(|key| (key, None))) {
+        if changes.insert(key.clone(), value).is_some() {
+            let hint = format!("name it once; for several values, write --label {key}=A,B");
+            return Err(Failure::usage(format!("the label `{key}` is named twice"), hint));
+        }
+    }
+    Ok(changes)
+}
+
 impl SetNode {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let Self { node, class, endpoint, endpoint_name, reason, connection } = self;
+        let Self { node, class, endpoint, endpoint_name, labels, removed_labels, reason, connection } = self;
+        let labels = label_changes(labels, removed_labels)?;
         if endpoint_name.is_some() && matches!(endpoint, Some(Approval::Withdrawn)) {
             return Err(Failure::usage("--endpoint none takes no --endpoint-name", "leave it out"));
         }
         let api = connection.operator_api()?;
         let node = resolve::node(&api, &node).await?;
+        if !labels.is_empty() {
+            let route = format!("/v1/nodes/{node}/labels");
+            let message = |answer: &Changed| match answer.changed {
+                0 => {
+                    "nothing changed: the labels are set like that already; those of a list change with its file".into()
+                }
+                _ => format!("changed the labels of {node}"),
+            };
+            return connection.send_change(&api, (Method::PUT, &route), &LabelsBody { labels, reason }, message).await;
+        }
         let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });
         let (sent, done) = match (endpoint, class) {
             (Some(Approval::Of(endpoint)), _) => {
@@ -73,7 +123,7 @@ impl SetNode {
             (None, Some(class)) => {
                 (api.send(Method::PUT, &route, &ClassBody { class, reason }), format!("has class {class}"))
             }
-            (None, None) => return Err(Failure::usage("nothing to set", "add --class or --endpoint")),
+            (None, None) => return Err(Failure::usage("nothing to set", "add --class, --label or --endpoint")),
         };
         connection.output.show(&sent.await?, |_: &IgnoredAny| format!("{node} {done}\n"))
     }

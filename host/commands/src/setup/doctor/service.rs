@@ -124,7 +124,7 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
     let Some(reason) = reason else {
         return match outcome {
             CheckOutcome::Failed if is_http => {
-                "the super reaches the service, but rejects its reply: repair it, or correct service.path and service.name"
+                "the super reaches the service, but rejects its reply: repair it, or correct service.path, service.name and service.tls"
             }
             CheckOutcome::Failed => "the super reaches the service, but rejects its reply: repair the service",
             CheckOutcome::Passed | CheckOutcome::Unknown => {
@@ -143,10 +143,10 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
             "open or forward that port; if the service has another address, ask the operator to approve it as the endpoint"
         }
         HostReason::Tls => {
-            "the cluster checks with TLS: serve it, and set service.port to that port, such as 443 for HTTPS"
+            "the check or service.tls asks for TLS: serve it, and set service.port to that port, such as 443 for HTTPS"
         }
         HostReason::Closed | HostReason::NotHttp => {
-            "check that service.port is the port for the protocol that the cluster checks, and see the service's log"
+            "check that service.port is for the protocol that the cluster checks; if it speaks TLS, set service.tls = true"
         }
         HostReason::CertificateExpired => "renew the certificate, and reload the service",
         HostReason::CertificateName => "set service.name to a name in the certificate, and restart the node",
@@ -218,7 +218,8 @@ mod tests {
         let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
         // The system rejects a name of this length without asking a server.
         for (name, is_reported) in [(String::new(), false), ("localhost".into(), false), ("x".repeat(300), true)] {
-            config.service = Some(kernel::checks::service::Service { port: 80, path: String::new(), name });
+            config.service =
+                Some(kernel::checks::service::Service { port: 80, path: String::new(), name, scheme: None });
             let finding = check_name(&config).await;
             assert_eq!(finding.is_some_and(|finding| finding.detail.contains("does not resolve")), is_reported);
         }

@@ -1,0 +1,208 @@
+//! `check --from`: checks every service of a list, and shows the failures first.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use api::view::CheckView;
+use commands::block_on;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::text::{Columns, field, note, pluralize, rtt, sentence};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use kernel::Seat;
+use kernel::checks::exchange::{self, Transport};
+use kernel::checks::filter::Filter;
+use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
+use kernel::checks::service::Endpoint;
+use net::cluster_time::system_time_ms;
+use probe::Prober;
+use serde_json::{Value, json};
+
+use super::report::redirect_target;
+use super::url::{default_component, own_transport};
+use super::{admit, finish_call, random_seed};
+use crate::list_file::{ListFile, SkippedLines};
+use crate::progress_bar::ProgressBar;
+
+/// How to check the services of a list.
+pub struct ListCheck {
+    /// `None` = the builtin check for each URL's scheme.
+    pub component: Option<PathBuf>,
+    pub config: String,
+    pub timeout: Duration,
+    pub concurrency: usize,
+}
+
+/// A service of the list, with its check.
+struct Target<'a> {
+    line: usize,
+    endpoint: Endpoint,
+    transport: Transport,
+    check: &'a policy::Admitted,
+}
+
+/// The result for one service.
+struct Row {
+    line: usize,
+    url: String,
+    outcome: CheckOutcome,
+    view: CheckView,
+    address: Option<std::net::SocketAddr>,
+    redirect: Option<String>,
+}
+
+impl ListCheck {
+    pub fn run(&self, file: ListFile, output: OutputOptions) -> Result<ExitCode, Failure> {
+        let (members, mut skipped) = file.into_members();
+        let services: Vec<(usize, Endpoint)> = members.into_iter().map(|(line, row)| (line, row.endpoint)).collect();
+        let checks = self.admit_checks(&services)?;
+        let mut targets = Vec::new();
+        for (line, endpoint) in services {
+            let transport = own_transport(&endpoint);
+            let fits = |check: &&policy::Admitted| {
+                endpoint.transport(check.description.transport.unwrap_or(transport)) == transport
+            };
+            match checks.get(self.component_for(&endpoint)).filter(fits) {
+                Some(check) => targets.push(Target { line, endpoint, transport, check }),
+                None => skipped.add_other("other_protocol", "the check is for another protocol than the URL", line),
+            }
+        }
+        if targets.is_empty() {
+            output.explain(&skipped.text())?;
+            return Err(Failure::new("the file has no URL to check", "see `pingward check --help` for its forms"));
+        }
+        let mut rows = block_on(self.check_all(targets))?;
+        rows.sort_by_key(|row| (rank(row.outcome), row.view.reason_code, row.line));
+        output.print(&report_json(&rows, &skipped), |_| report_text(&rows, &skipped))?;
+        hints(&rows).iter().for_each(|hint| note(hint));
+        let have_all_passed = rows.iter().all(|row| row.outcome == CheckOutcome::Passed);
+        Ok(if have_all_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn component_for(&self, endpoint: &Endpoint) -> &Path {
+        self.component.as_deref().unwrap_or_else(|| Path::new(default_component(own_transport(endpoint))))
+    }
+
+    /// Compiles each component once.
+    fn admit_checks(&self, services: &[(usize, Endpoint)]) -> Result<BTreeMap<&Path, policy::Admitted>, Failure> {
+        let mut checks = BTreeMap::new();
+        for (_, endpoint) in services {
+            let component = self.component_for(endpoint);
+            if !checks.is_empty() && !checks.contains_key(component) && self.config != "{}" {
+                let message = "the list has several protocols, but --policy-config can fit only one check";
+                return Err(Failure::usage(message, "name that check, such as --component builtin:check-http"));
+            }
+            if let Entry::Vacant(entry) = checks.entry(component) {
+                entry.insert(admit(component, &self.config)?);
+            }
+        }
+        Ok(checks)
+    }
+
+    async fn check_all(&self, targets: Vec<Target<'_>>) -> Result<Vec<Row>, Failure> {
+        let prober = Prober::with_authorities(net::authorities::read_for_checks);
+        let (mut bar, mut rows) = (ProgressBar::counting("URLs", targets.len() as u64), Vec::new());
+        let mut results =
+            stream::iter(targets).map(|target| self.check_one(&prober, target)).buffer_unordered(self.concurrency);
+        while let Some(row) = results.try_next().await? {
+            rows.push(row);
+            bar.show(rows.len() as u64);
+        }
+        Ok(rows)
+    }
+
+    async fn check_one(&self, prober: &Prober, target: Target<'_>) -> Result<Row, Failure> {
+        let Target { line, endpoint, transport, check } = target;
+        let seed = random_seed()?;
+        let prepared = exchange::prepare(&check.policy, &self.config, system_time_ms(), &[seed]);
+        let request = finish_call("prepare", prepared, seed)?.into_iter().next().unwrap_or_default();
+        let exchange = prober.exchange(transport, &endpoint, None, seed, &request, self.timeout).await;
+        let verdict = match &exchange.reply {
+            // As on a super, a reply that makes the check fail costs only its own result.
+            Ok(reply) => {
+                let judged = exchange::judge_each(&check.policy, &self.config, std::slice::from_ref(reply), || true);
+                judged.verdicts.first().copied().unwrap_or_else(|| HostReason::Fault.into())
+            }
+            Err(verdict) => *verdict,
+        };
+        let result = CheckResult { verdict, duration_us: exchange.duration_us };
+        Ok(Row {
+            line,
+            url: endpoint.to_string(),
+            outcome: verdict.outcome,
+            view: CheckView::of(Seat(0), None, result, &check.description.reasons),
+            address: exchange.address,
+            redirect: exchange.reply.as_ref().ok().and_then(redirect_target),
+        })
+    }
+}
+
+const fn rank(outcome: CheckOutcome) -> u8 {
+    match outcome {
+        CheckOutcome::Failed => 0,
+        CheckOutcome::Unknown => 1,
+        CheckOutcome::Passed => 2,
+    }
+}
+
+fn count(rows: &[Row], outcome: CheckOutcome) -> usize {
+    rows.iter().filter(|row| row.outcome == outcome).count()
+}
+
+fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
+    let mut columns = Columns::new(&["result", "line", "url", "time", "cause"]).hiding_first(&["time", "line"]);
+    for Row { line, url, view, redirect, .. } in rows {
+        let target = redirect.as_ref().map(|target| format!("; redirects to {target}")).unwrap_or_default();
+        let cause = field(&view.text) + &target;
+        columns.row([field(&view.outcome), field(line), url.clone(), rtt(view.duration_us), cause]);
+    }
+    let [passed, failed, unknown] =
+        [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown].map(|outcome| count(rows, outcome));
+    let checked = pluralize(&rows.len(), "URL", "URLs");
+    let summary = format!("checked {checked}: {passed} passed, {failed} failed, {unknown} unknown");
+    columns.text("") + &skipped.text() + &sentence(&summary, 2)
+}
+
+/// The fields of a result have the names that they have in the API.
+fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
+    let result = |Row { line, url, view, address, redirect, .. }: &Row| {
+        json!({
+            "line": line,
+            "url": url,
+            "outcome": view.outcome,
+            "reason_code": view.reason_code,
+            "reason": view.reason,
+            "text": view.text,
+            "value": view.value,
+            "duration_us": view.duration_us,
+            "address": address,
+            "redirect": redirect,
+        })
+    };
+    json!({
+        "passed": count(rows, CheckOutcome::Passed),
+        "failed": count(rows, CheckOutcome::Failed),
+        "unknown": count(rows, CheckOutcome::Unknown),
+        "results": rows.iter().map(result).collect::<Value>(),
+        "skipped": skipped.json(),
+    })
+}
+
+/// Names the passes that a super with the default config would not repeat.
+fn hints(rows: &[Row]) -> Vec<String> {
+    let (filter, passed) = (Filter::default(), rows.iter().filter(|row| row.outcome == CheckOutcome::Passed));
+    let refusals: Vec<u16> = passed.filter_map(|row| Some(filter.permit(row.address?).err()?.reason)).collect();
+    let hint = |(reason, place, key): (HostReason, &str, &str)| {
+        let count = refusals.iter().filter(|code| **code == reason.code()).count();
+        let urls = pluralize(&count, "URL", "URLs");
+        (count > 0).then(|| format!("{urls} passed at {place} that a super checks only if its `{key}` allows it"))
+    };
+    let kinds = [
+        (HostReason::AddressNotAllowed, "an address", "checks.allow_networks"),
+        (HostReason::PortNotAllowed, "a port", "checks.allow_ports"),
+    ];
+    kinds.into_iter().filter_map(hint).collect()
+}

@@ -1,0 +1,212 @@
+//! `nodes sync`: makes the members of a list equal to a file.
+
+use std::path::PathBuf;
+
+use api::problem::Code;
+use api::view::{ListRowBody, ListSynced, SyncListBody};
+use clap::Args;
+use commands::client::{ApiClient, decode};
+use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
+use commands::options::connection::ConnectionOptions;
+use commands::options::values::{name, reason};
+use commands::text::{Columns, field, pluralize, sentence};
+use http::Method;
+use serde_json::Value;
+
+use crate::list_file::{ColumnOptions, ListFile, ReadingOptions, SkippedLines};
+
+/// Most changes of each kind in a preview. A dry run shows all.
+const SHOWN_CHANGES: usize = 10;
+
+/// Make the members of a list equal to a file of URLs
+///
+/// The supers check a listed member in every round, and its owner needs no follower. The command shows the changes, and
+/// asks before it makes them. A second run changes nothing. A member whose row is gone leaves the pool, and gets its
+/// history back if the row returns. Members that joined with a follower are never changed.
+///
+/// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a member when its URL
+/// changes, and further columns become public labels. `pingward check --from FILE` tries a file without a cluster.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward nodes sync mirrors.csv
+  pingward nodes sync status.json --list arch --labels country=country_code --dry-run
+  pingward nodes sync mirrorlist --include-commented --yes
+
+Example of a CSV file:
+  url,country,weight
+  https://mirror.example.org/debian/,DE,10
+  http://ftp.example.net/pub/debian/,FR,1")]
+pub struct SyncList {
+    /// The list: CSV, JSON, or lines of URLs
+    file: PathBuf,
+    /// The list's name; a cluster can have several lists
+    #[arg(long, value_name = "NAME", default_value = "default", value_parser = name)]
+    list: String,
+    #[command(flatten)]
+    reading: ReadingOptions,
+    #[command(flatten)]
+    columns: ColumnOptions,
+    /// Accept a file that is empty, or that drops several members and more than a fifth of the list
+    #[arg(long)]
+    allow_shrink: bool,
+    /// Show all changes, and make none
+    #[arg(long)]
+    dry_run: bool,
+    /// Reason, stored in the change log
+    #[arg(long, value_parser = reason, default_value = "synced from a file")]
+    reason: String,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// A super's answer, with the lines of the file in place of the indexes of rows.
+struct Outcome {
+    synced: ListSynced,
+    skipped: SkippedLines,
+    json: Value,
+}
+
+impl SyncList {
+    pub async fn run(self) -> Result<(), Failure> {
+        let file = ListFile::read(&self.file, &self.reading, &self.columns)?;
+        let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        let mut body = SyncListBody {
+            rows: file.rows.iter().cloned().map(ListRowBody::from).collect(),
+            dry_run: true,
+            allow_shrink: self.allow_shrink,
+            preview_digest: None,
+            reason: self.reason.clone(),
+        };
+        let preview = match self.send(&api, &body, &file).await {
+            Err(failure) if failure.has_code(Code::ListShrinks) => {
+                // The dropped members and the skipped rows show whether the file or its reading is wrong.
+                body.allow_shrink = true;
+                output.explain(&self.preview_text(&self.send(&api, &body, &file).await?, &file))?;
+                let hint = "nothing was changed; check that the file is complete, and then add --allow-shrink";
+                return Err(Failure { hint: Some(hint.into()), ..failure });
+            }
+            answer => answer?,
+        };
+        let text = self.preview_text(&preview, &file);
+        if self.dry_run || !has_changes(&preview.synced) {
+            return output.print(&preview.json, |_| text + &summary(&preview.synced));
+        }
+        self.confirm.preview(output, &text)?;
+        self.confirm.ask(&format!("Change the list `{}`: {}?", self.list, counts(&preview.synced)))?;
+        body.dry_run = false;
+        body.preview_digest = Some(preview.synced.preview_digest);
+        let done = self.send(&api, &body, &file).await?;
+        output.print(&done.json, |_| summary(&done.synced))
+    }
+
+    async fn send(&self, api: &ApiClient, body: &SyncListBody, file: &ListFile) -> Result<Outcome, Failure> {
+        let mut json = api.send(Method::PUT, &format!("/v1/lists/{}", self.list), body).await?;
+        let (synced, mut skipped) = (decode::<ListSynced>(&json)?, file.skipped.clone());
+        for group in &synced.skipped {
+            group.rows.iter().for_each(|row| skipped.add_other(&group.reason, &group.text, file.line(*row as usize)));
+        }
+        if let Some(fields) = json.as_object_mut() {
+            fields.insert("dry_run".into(), (self.dry_run || body.dry_run && has_changes(&synced)).into());
+            fields.insert("skipped".into(), skipped.json());
+            fields.insert("labels".into(), file.label_keys.clone().into());
+            fields.insert("notes".into(), file.notes.clone().into());
+        }
+        Ok(Outcome { synced, skipped, json })
+    }
+
+    fn preview_text(&self, outcome: &Outcome, file: &ListFile) -> String {
+        let mut text = changes_text(&outcome.synced, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
+        text += &outcome.skipped.text();
+        if !file.label_keys.is_empty() {
+            text += &sentence(&format!("labels: {}", file.label_keys.join(", ")), 2);
+        }
+        text.extend(file.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
+        text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
+        text
+    }
+}
+
+const fn has_changes(synced: &ListSynced) -> bool {
+    synced.added + synced.returned + synced.changed + synced.dropped > 0
+}
+
+/// A table with at most `limit` changes of each kind, so that many new members cannot hide the dropped ones.
+fn changes_text(synced: &ListSynced, limit: usize) -> String {
+    if synced.changes.is_empty() {
+        return String::new();
+    }
+    let (mut columns, mut hidden) = (Columns::new(&["change", "name", "url"]), 0);
+    let mut changes: Vec<_> = synced.changes.iter().collect();
+    changes.sort_by_key(|change| &change.kind);
+    for of_kind in changes.chunk_by(|one, next| one.kind == next.kind) {
+        of_kind.iter().take(limit).for_each(|it| columns.row([field(&it.kind), field(&it.name), field(&it.url)]));
+        hidden += of_kind.len().saturating_sub(limit);
+    }
+    let more = if hidden > 0 { format!("and {hidden} more, which --dry-run shows\n") } else { String::new() };
+    columns.text("") + &more
+}
+
+/// Such as `3 added, 1 dropped`.
+fn counts(synced: &ListSynced) -> String {
+    let ListSynced { added, returned, changed, dropped, unchanged, .. } = *synced;
+    let all = [
+        (added, "added"),
+        (returned, "returned"),
+        (changed, "changed"),
+        (dropped, "dropped"),
+        (unchanged, "unchanged"),
+    ];
+    let shown = all.into_iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!("{count} {word}"));
+    shown.collect::<Vec<_>>().join(", ")
+}
+
+fn summary(synced: &ListSynced) -> String {
+    let (list, members) = (&synced.list, pluralize(&synced.members, "member", "members"));
+    let line = match (has_changes(synced), synced.dry_run) {
+        (false, _) => format!("nothing changed: the list `{list}` has {members}"),
+        (true, true) => format!("the list `{list}` would have {members}: {}", counts(synced)),
+        (true, false) => format!("the list `{list}` has {members}: {}", counts(synced)),
+    };
+    sentence(&line, 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use api::view::ListChange;
+
+    use super::*;
+    use crate::testing::{KEY, check};
+
+    #[test]
+    fn many_new_members_do_not_hide_a_dropped_one() {
+        let change = |(kind, name): (&'static str, &str)| ListChange {
+            kind: kind.into(),
+            node: KEY.into(),
+            name: Some(name.into()),
+            url: format!("http://{name}"),
+        };
+        let changes = [("added", "a"), ("added", "b"), ("dropped", "c"), ("added", "d")].map(change).into();
+        let synced = ListSynced {
+            list: "x".into(),
+            dry_run: true,
+            members: 3,
+            added: 3,
+            dropped: 1,
+            changes,
+            ..ListSynced::default()
+        };
+        check(
+            &(changes_text(&synced, 1) + &summary(&synced)),
+            "
+change   name  url
+added    a     http://a
+dropped  c     http://c
+and 2 more, which --dry-run shows
+the list `x` would have 3 members: 3 added, 1 dropped
+",
+        );
+    }
+}

@@ -1,0 +1,166 @@
+//! Reads a list of services from a file: a table or JSON with a column of URLs, or lines of URLs.
+//!
+//! Invariant: a line that may be a row is either read, or counted as skipped. A file of another form is refused, because
+//! its URLs may be those of something else, such as sponsors. The kernel decides which URLs become members.
+
+mod columns;
+mod json;
+mod lines;
+mod skipped;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use clap::Args;
+use commands::failure::Failure;
+use commands::files::read_text;
+use kernel::members::list::rows::{InputRow, ListRow, prepare};
+
+use self::skipped::Reason;
+pub use self::skipped::SkippedLines;
+
+/// Maximum size of a file, which is also that of a request that syncs a list.
+const FILE_BYTES: u64 = 32 << 20;
+const FORMS: &str =
+    "use CSV or JSON with a column `url`, or one URL per line, such as https://mirror.example.org/debian";
+
+/// The options that say how to read a list.
+#[derive(Clone, Debug, Default, Args)]
+pub struct ReadingOptions {
+    /// The column with the URLs; the default is `url`, or one with a similar name
+    #[arg(long, value_name = "COLUMN")]
+    url_column: Option<String>,
+    /// Also read URLs that are commented out, as in Arch's mirrorlist
+    #[arg(long)]
+    include_commented: bool,
+}
+
+/// The options that say what the other columns mean.
+#[derive(Clone, Debug, Default, Args)]
+pub struct ColumnOptions {
+    /// The column that identifies a member when its URL changes, or `none`; the default is `id`
+    #[arg(long, value_name = "COLUMN")]
+    id_column: Option<String>,
+    /// The columns that become labels, each as COLUMN or KEY=COLUMN, or `none`; the default is the further columns
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    labels: Vec<String>,
+}
+
+impl ColumnOptions {
+    /// Only the URLs are read.
+    pub fn none() -> Self {
+        Self { id_column: Some(columns::NONE.into()), labels: vec![columns::NONE.into()] }
+    }
+}
+
+/// What a file contains.
+#[derive(Debug, Default)]
+pub struct ListFile {
+    pub rows: Vec<InputRow>,
+    /// The line at which each row begins, from 1.
+    lines: Vec<usize>,
+    pub skipped: SkippedLines,
+    /// The keys of the labels that the rows can have.
+    pub label_keys: Vec<String>,
+    /// What the reader has left out besides rows, and how to change that.
+    pub notes: Vec<String>,
+}
+
+impl ListFile {
+    pub fn read(file: &Path, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<Self, Failure> {
+        let text = read_text(file, "the list", FILE_BYTES, FORMS)?;
+        Self::parse(&text, reading, columns).map_err(|failure| failure.at(file.display().to_string()))
+    }
+
+    fn parse(text: &str, reading: &ReadingOptions, options: &ColumnOptions) -> Result<Self, Failure> {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        // A list that was copied from a ticket or a chat keeps the fence of its block.
+        let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
+        let records = read_records(&lines.join("\n"), reading)?;
+        let layout = columns::Layout::choose(&records, options)?;
+        let Records { rows, skipped, mut notes, .. } = records;
+        if rows.is_empty() && skipped.has(Reason::Commented) {
+            return Err(Failure::new(
+                "every URL in the file is commented out",
+                "to read them, add --include-commented",
+            ));
+        }
+        notes.extend(layout.notes.iter().cloned());
+        let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
+        for record in rows {
+            match without_variables(&record.url) {
+                Ok(url) => {
+                    list.lines.push(record.line);
+                    list.rows.push(InputRow {
+                        url: url.into(),
+                        id: layout.id(&record),
+                        labels: layout.labels(&record),
+                    });
+                }
+                Err(reason) => list.skipped.add(reason, record.line),
+            }
+        }
+        Ok(list)
+    }
+
+    /// The line of the row with this index.
+    pub fn line(&self, row: usize) -> usize {
+        self.lines.get(row).copied().unwrap_or_default()
+    }
+
+    /// The rows that a super would accept for an empty cluster, with their lines. The others count as skipped.
+    pub fn into_members(mut self) -> (Vec<(usize, ListRow)>, SkippedLines) {
+        let prepared = prepare(&self.rows);
+        for (row, skip) in prepared.skipped {
+            let line = self.line(row);
+            self.skipped.add_other(skip.code(), &skip.to_string(), line);
+        }
+        (prepared.rows.into_iter().map(|(at, row)| (self.line(at), row)).collect(), self.skipped)
+    }
+}
+
+/// The rows of a file of any form, before their columns have a meaning.
+#[derive(Debug, Default)]
+struct Records {
+    /// The names of the columns besides that of the URLs, as the file writes them.
+    columns: Vec<String>,
+    rows: Vec<Record>,
+    skipped: SkippedLines,
+    notes: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Record {
+    line: usize,
+    url: String,
+    /// The cells that have a value, each with its index in [`Records::columns`].
+    cells: Vec<(usize, String)>,
+}
+
+fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
+    if text.trim_start().starts_with('<') && !text.lines().any(lines::is_url_in_brackets) {
+        let hint = format!(
+            "extract its URLs first, and check that they are only those of the services. For Gentoo's distfiles.xml:\n{}",
+            lines::GENTOO_RECIPE
+        );
+        return Err(Failure::new("this is XML or HTML, and not a list of URLs", hint));
+    }
+    if let Some(json) = json::without_first_comments(text) {
+        return json::read(&json, options);
+    }
+    match table::read(text, options)? {
+        Some(records) => Ok(records),
+        None => lines::read(text, options),
+    }
+}
+
+/// Cuts a URL at its first variable, such as pacman's `$repo`.
+fn without_variables(url: &str) -> Result<&str, Reason> {
+    match url.split_once('$') {
+        None => Ok(url),
+        Some((prefix, _)) if prefix.ends_with('/') => Ok(prefix),
+        Some(_) => Err(Reason::Variable),
+    }
+}

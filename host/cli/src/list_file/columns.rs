@@ -1,0 +1,207 @@
+//! Decides which columns have the URL, the id and the labels.
+
+use std::collections::BTreeSet;
+
+use commands::failure::Failure;
+use kernel::base::plain;
+use kernel::members::labels::{LABELS, Labels, WEIGHT};
+
+use super::{ColumnOptions, ReadingOptions, Record, Records};
+use crate::spreadsheet::whole_number;
+
+/// The value of an option that chooses no column.
+pub const NONE: &str = "none";
+/// The keys of columns with the services' own URLs. If several fit, the earlier one wins.
+const URL_KEYS: [&str; 10] =
+    ["url", "urls", "uri", "base_url", "baseurl", "mirror_url", "mirror", "server", "endpoint", "address"];
+/// The labels of a file that has too many columns. Such a file is usually a status report, whose other columns change.
+const USUAL_LABELS: [&str; 5] = ["country", "country_code", "region", "continent", "weight"];
+/// Most names in a message.
+const SHOWN_NAMES: usize = 20;
+
+/// A column's name as the key of a label: `Country Code` and `countryCode` give `country_code`.
+pub fn key(name: &str) -> String {
+    let (mut spaced, mut follows_lower_case) = (String::new(), false);
+    for c in name.chars() {
+        if c.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
+        }
+        spaced.push(if c.is_alphanumeric() { c } else { ' ' });
+        follows_lower_case = c.is_lowercase();
+    }
+    spaced.to_lowercase().split_whitespace().collect::<Vec<_>>().join("_")
+}
+
+/// `None` if a column with this name cannot have the URLs. Of several columns, the one with the lowest rank has them.
+pub fn url_rank(name: &str, options: &ReadingOptions) -> Option<usize> {
+    let name = key(name);
+    match &options.url_column {
+        Some(chosen) => (key(chosen) == name).then_some(0),
+        None => URL_KEYS.iter().position(|known| *known == name),
+    }
+}
+
+/// The failure for a table whose URLs are only in columns of which it is not known what they mean.
+pub fn no_url_column(with_urls: &[&str], options: &ReadingOptions) -> Failure {
+    let wanted = options.url_column.as_deref().unwrap_or("url");
+    let message = format!("the file has no column `{wanted}` with URLs, but there are URLs in {}", names(with_urls));
+    Failure::new(message, "if one of these columns has the URLs of the services, name it with --url-column")
+}
+
+pub fn names(names: &[impl AsRef<str>]) -> String {
+    let shown = names.iter().take(SHOWN_NAMES).map(|name| format!("`{}`", plain::shortened(name.as_ref(), 40)));
+    let more = (names.len() > SHOWN_NAMES).then(|| "…".to_owned());
+    shown.chain(more).collect::<Vec<_>>().join(", ")
+}
+
+/// The meaning of the columns besides that of the URLs.
+#[derive(Debug, Default)]
+pub struct Layout {
+    id: Option<usize>,
+    /// Each label's key and column.
+    labels: Vec<(String, usize)>,
+    pub notes: Vec<String>,
+}
+
+impl Layout {
+    pub fn choose(records: &Records, options: &ColumnOptions) -> Result<Self, Failure> {
+        // An empty JSON list has no columns that the options could name.
+        if records.rows.is_empty() {
+            return Ok(Self::default());
+        }
+        let keys: Vec<String> = records.columns.iter().map(|name| key(name)).collect();
+        let find = |option: &str, name: &str| {
+            find_column(&keys, name)?.ok_or_else(|| {
+                let hint = match records.columns.as_slice() {
+                    [] => "the file has only URLs; leave the option out, or add columns and a header".into(),
+                    columns => format!("its further columns are {}", names(columns)),
+                };
+                Failure::usage(format!("{option}: the file has no further column `{name}`"), hint)
+            })
+        };
+        let id = match options.id_column.as_deref() {
+            Some(NONE) => None,
+            Some(name) => Some(find("--id-column", name)?),
+            None => find_column(&keys, "id")?,
+        };
+        let mut layout = Self { id, ..Self::default() };
+        if options.labels.is_empty() {
+            layout.take_further_columns(records, &keys)?;
+        } else if options.labels != [NONE] {
+            for choice in &options.labels {
+                let (label, column) = choice.split_once('=').unwrap_or((choice, choice));
+                layout.labels.push((key(label), find("--labels", column)?));
+            }
+            layout.check_keys()?;
+        }
+        Ok(layout)
+    }
+
+    fn check_keys(&self) -> Result<(), Failure> {
+        let hint = "name up to eight columns; KEY=COLUMN gives a column another key";
+        if self.labels.iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len() < self.labels.len() {
+            return Err(Failure::usage("--labels has a key twice", hint));
+        }
+        let sample = Labels::new(self.labels.iter().map(|(key, _)| (key.as_str(), "1")));
+        sample.map(drop).map_err(|error| Failure::usage(format!("--labels: {error}"), hint))
+    }
+
+    fn take_further_columns(&mut self, records: &Records, keys: &[String]) -> Result<(), Failure> {
+        let mut values: Vec<Vec<&str>> = vec![Vec::new(); keys.len()];
+        for (column, value) in records.rows.iter().flat_map(|record| &record.cells) {
+            values.get_mut(*column).into_iter().for_each(|values| values.push(value));
+        }
+        let columns = keys.iter().zip(&values).enumerate();
+        let further: Vec<_> = columns
+            .filter(|(at, (key, values))| Some(*at) != self.id && !key.is_empty() && !values.is_empty())
+            .collect();
+        let has_too_many = further.len() > LABELS;
+        let mut left_out = Vec::new();
+        for (at, (key, values)) in further {
+            if has_too_many && !USUAL_LABELS.contains(&key.as_str()) {
+                left_out.push(key);
+            } else if let Some(why) = why_no_label(key, values) {
+                self.notes.push(format!("the column {} is no label, because {why}", names(&[key])));
+            } else {
+                find_column(keys, key)?;
+                self.labels.push((key.clone(), at));
+            }
+        }
+        if has_too_many {
+            let left_out = names(&left_out);
+            self.notes.push(format!("a member has at most {LABELS} labels, so these columns are none: {left_out}"));
+        }
+        if !self.notes.is_empty() {
+            self.notes.push("to choose the labels, add --labels COLUMN,COLUMN".into());
+        }
+        Ok(())
+    }
+
+    pub fn label_keys(&self) -> Vec<String> {
+        self.labels.iter().map(|(key, _)| key.clone()).collect()
+    }
+
+    pub fn id(&self, record: &Record) -> Option<String> {
+        let id = cell(record, self.id?)?;
+        // Programs that export whole numbers as `7.0` must not turn every row into a new member.
+        let number = id.strip_suffix(".0").or_else(|| id.strip_suffix(",0"));
+        Some(number.filter(|digits| digits.parse::<u64>().is_ok()).unwrap_or(id).into())
+    }
+
+    pub fn labels(&self, record: &Record) -> Vec<(String, String)> {
+        let label = |(key, at): &(String, usize)| Some((key.clone(), label_value(key, cell(record, *at)?)));
+        self.labels.iter().filter_map(label).collect()
+    }
+}
+
+fn cell(record: &Record, column: usize) -> Option<&str> {
+    record.cells.iter().find(|(at, _)| *at == column).map(|(_, value)| value.as_str())
+}
+
+fn find_column(keys: &[String], name: &str) -> Result<Option<usize>, Failure> {
+    let wanted = key(name);
+    let mut found = keys.iter().enumerate().filter(|(_, key)| **key == wanted).map(|(at, _)| at);
+    let first = found.next();
+    if found.next().is_some() { Err(repeated_column(&wanted)) } else { Ok(first) }
+}
+
+pub fn repeated_column(name: &str) -> Failure {
+    Failure::new(format!("the file has the column {} twice", names(&[name])), "rename or delete one of them")
+}
+
+/// A cell as one line. A weight loses the marks that spreadsheet programs put into numbers.
+fn label_value(key: &str, cell: &str) -> String {
+    match whole_number(cell) {
+        Ok(number) if key == WEIGHT => number.to_string(),
+        Ok(_) | Err(_) => cell.split_whitespace().collect::<Vec<_>>().join(" "),
+    }
+}
+
+/// Why a column becomes a label only on request. A single unusual value does not take a label from all members.
+fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
+    let is_mostly = |has: &dyn Fn(&str) -> bool| values.iter().filter(|value| has(value)).count() * 2 > values.len();
+    let error = |value: &str| match whole_number(value) {
+        Err(error) if key == WEIGHT => Some(error.to_string()),
+        Ok(_) | Err(_) => Labels::new([(key, label_value(key, value))]).err().map(|error| error.to_string()),
+    };
+    if values.iter().any(|value| has_mail_address(value)) {
+        Some("it has e-mail addresses, and labels are public".into())
+    } else if is_mostly(&has_time_of_day) {
+        Some("it has times, which would change the members at every sync".into())
+    } else if is_mostly(&|value| error(value).is_some()) {
+        values.iter().find_map(|value| error(value))
+    } else {
+        None
+    }
+}
+
+fn has_mail_address(text: &str) -> bool {
+    let is_address = |(user, domain): (&str, &str)| !user.is_empty() && domain.contains('.');
+    text.split_whitespace().any(|word| word.split_once('@').is_some_and(is_address))
+}
+
+/// Whether a text is like `2027-01-31T22:00Z` or `31.01.2027 22:00`.
+fn has_time_of_day(text: &str) -> bool {
+    let is_clock = |part: &[u8]| matches!(part, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+    text.contains(['-', '/', '.']) && text.as_bytes().windows(4).any(is_clock) && !text.contains("://")
+}

@@ -1,0 +1,126 @@
+//! Reads JSON: a list of URLs or of objects, an object around one such list, or one object per line.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use commands::failure::Failure;
+use kernel::base::plain;
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::columns::{names, no_url_column, url_rank};
+use super::lines::{is_url, url_of_cell};
+use super::skipped::Reason;
+use super::{ReadingOptions, Record, Records};
+
+const RECIPE: &str = "write it as a list of objects with a field `url`, for example with \
+                      jq '[.mirrors[] | {url: .urls[], country}]'";
+/// How many objects may be around the list.
+const MAX_DEPTH: usize = 3;
+
+/// The text with empty lines in place of the comments at its start. `None` unless it then begins like JSON, and not like
+/// `[section]`.
+pub fn without_first_comments(text: &str) -> Option<String> {
+    let is_comment = |line: &&str| line.trim().is_empty() || line.starts_with('#') || line.starts_with("//");
+    let comments: Vec<&str> = text.split_inclusive('\n').take_while(is_comment).collect();
+    let rest = text.get(comments.iter().map(|line| line.len()).sum::<usize>()..)?;
+    let mut start = rest.chars().filter(|c| !c.is_whitespace());
+    let is_json = matches!((start.next(), start.next()), (Some('{'), _) | (Some('['), Some('{' | '[' | ']' | '"')));
+    is_json.then(|| "\n".repeat(comments.len()) + rest)
+}
+
+pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
+    let documents = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
+    let documents: Vec<&RawValue> = documents.collect::<Result<_, _>>().map_err(|error| invalid(&error))?;
+    let items = match documents.as_slice() {
+        [document] if !is_row(document, options) => find_list(document)?,
+        _ => documents,
+    };
+    let (mut rows, mut line, mut counted) = (Vec::new(), 1, 0);
+    for item in items {
+        // A raw value is a part of the text, so its address gives its line.
+        let start = item.get().as_ptr().addr() - text.as_ptr().addr();
+        line += text.get(counted..start).unwrap_or_default().matches('\n').count();
+        counted = start;
+        rows.push((line, serde_json::from_str::<Value>(item.get()).map_err(|error| invalid(&error))?));
+    }
+    records(&rows, options)
+}
+
+fn invalid(error: &serde_json::Error) -> Failure {
+    let cause = plain::shortened(&error.to_string(), 200);
+    Failure::new(format!("this is not valid JSON: {cause}"), "correct the file, or download it again")
+}
+
+fn fields(value: &RawValue) -> BTreeMap<String, &RawValue> {
+    serde_json::from_str(value.get()).unwrap_or_default()
+}
+
+/// Whether a document is a single row. An object around a list can have a `url` of its own.
+fn is_row(document: &RawValue, options: &ReadingOptions) -> bool {
+    let fields = fields(document);
+    let is_nested = |value: &&RawValue| !value.get().starts_with('"') && value.get().contains(':');
+    let has_url = fields.iter().any(|(name, value)| url_rank(name, options).is_some() && value.get().starts_with('"'));
+    has_url && !fields.values().any(is_nested)
+}
+
+/// The items of the only list that has URLs, or of the only list.
+fn find_list(document: &RawValue) -> Result<Vec<&RawValue>, Failure> {
+    let (mut level, mut lists) = (vec![(String::new(), document)], Vec::new());
+    for _ in 0..=MAX_DEPTH {
+        lists.extend(level.iter().filter(|(_, value)| value.get().starts_with('[')).cloned());
+        level = level.into_iter().flat_map(|(_, value)| fields(value)).collect();
+    }
+    // PHP writes `\/` for `/`.
+    let has_urls = |list: &RawValue| list.get().contains("://") || list.get().contains(r":\/\/");
+    if lists.len() > 1 || has_urls(document) {
+        lists.retain(|(_, list)| has_urls(list));
+    }
+    match lists.as_slice() {
+        [(_, list)] => serde_json::from_str(list.get()).map_err(|error| invalid(&error)),
+        [] => Err(Failure::new("this JSON has no list with URLs", RECIPE)),
+        _ => {
+            let found: Vec<&str> = lists.iter().map(|(name, _)| name.as_str()).collect();
+            Err(Failure::new(format!("this JSON has several lists with URLs: {}", names(&found)), RECIPE))
+        }
+    }
+}
+
+fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records, Failure> {
+    let all_fields = || rows.iter().filter_map(|(_, row)| row.as_object()).flatten();
+    let has_url = |value: &Value| value.as_str().is_some_and(is_url);
+    let with_urls: BTreeSet<&str> =
+        all_fields().filter(|(_, value)| has_url(value)).map(|(name, _)| name.as_str()).collect();
+    let url_field = with_urls.iter().filter_map(|name| Some((url_rank(name, options)?, *name))).min();
+    let url_field = match url_field {
+        Some((_, name)) => name,
+        None if rows.is_empty() || rows.iter().any(|(_, row)| has_url(row)) => "url",
+        None if with_urls.is_empty() => return Err(Failure::new("no item of this JSON list has one URL", RECIPE)),
+        None => return Err(no_url_column(&with_urls.into_iter().collect::<Vec<_>>(), options)),
+    };
+    let further: BTreeSet<&str> =
+        all_fields().map(|(name, _)| name.as_str()).filter(|name| *name != url_field).collect();
+    let mut records = Records { columns: further.into_iter().map(Into::into).collect(), ..Records::default() };
+    for (line, row) in rows {
+        let url = row.get(url_field).unwrap_or(row);
+        let url = cell(url).ok_or(Reason::NoUrl).and_then(|cell| url_of_cell(&cell));
+        let cells = row.as_object().into_iter().flatten();
+        let cells = cells.filter_map(|(name, value)| Some((records.columns.binary_search(name).ok()?, cell(value)?)));
+        let cells = cells.collect();
+        match url {
+            Ok(url) => records.rows.push(Record { line: *line, url, cells }),
+            Err(reason) => records.skipped.add(reason, *line),
+        }
+    }
+    Ok(records)
+}
+
+/// A value as a cell of a table; `None` if it is empty or an object.
+fn cell(value: &Value) -> Option<String> {
+    let text = match value {
+        Value::String(text) => text.trim().to_owned(),
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+        Value::Array(items) => items.iter().filter_map(cell).collect::<Vec<_>>().join(","),
+        Value::Null | Value::Object(_) => return None,
+    };
+    Some(text).filter(|text| !text.is_empty())
+}

@@ -1,0 +1,127 @@
+//! Reads lines that have one URL each, such as `https://a.example/debian` or `Server = https://a.example/$repo`.
+
+use commands::failure::Failure;
+use kernel::base::text::trim_copied;
+
+use super::skipped::Reason;
+use super::{FORMS, ReadingOptions, Record, Records, columns};
+
+pub const DEBIAN_RECIPE: &str = r#"awk -v RS= -F'\n' 'BEGIN {print "url,country"} {split("", f); for (i = NF; i; i--) {split($i, w, " "); f[w[1]] = w[2]}} "Archive-http:" in f {print "http://" f["Site:"] f["Archive-http:"] "," f["Country:"]}' Mirrors.masterlist >debian.csv"#;
+pub const GENTOO_RECIPE: &str = r#"awk -F'[<>]' 'BEGIN {print "url,country"} /<!--/ {off = 1} !off && /<mirrorgroup/ {c = $0; sub(/.* country="/, "", c); sub(/".*/, "", c)} !off && /<uri/ {print $3 "," c} /-->/ {off = 0}' distfiles.xml >gentoo.csv"#;
+
+/// A URL with the rest of its line.
+struct Found<'a> {
+    before: &'a str,
+    url: &'a str,
+    after: &'a str,
+}
+
+impl<'a> Found<'a> {
+    fn first_in(text: &'a str) -> Option<Self> {
+        let (head, _) = text.split_once("://")?;
+        let before = head.trim_end_matches(|c: char| c.is_ascii_alphanumeric() || c == '+');
+        let rest = text.get(before.len()..).filter(|_| before.len() < head.len())?;
+        let end = rest.find(|c: char| c.is_whitespace() || ",;|\"'`<>)".contains(c)).unwrap_or(rest.len());
+        let (url, after) = rest.split_at(end);
+        Some(Self { before, url: trim_copied(url), after })
+    }
+
+    /// The `Server` of `Server = URL`, or the `Sponsor` of `Sponsor: Name URL`.
+    fn field(&self) -> Option<&'a str> {
+        self.before.split_once(['=', ':']).map(|(name, _)| name)
+    }
+
+    /// Whether the line has words besides the URL and its field.
+    fn has_other_text(&self) -> bool {
+        let before = self.before.split_once(['=', ':']).map_or(self.before, |(_, rest)| rest);
+        before.contains(char::is_alphabetic) || self.after.contains(char::is_alphanumeric)
+    }
+}
+
+/// Whether a cell begins with a URL.
+pub fn is_url(cell: &str) -> bool {
+    Found::first_in(trim_copied(cell)).is_some_and(|found| found.before.is_empty())
+}
+
+/// Whether a line is like `<https://a.example>`, as in an e-mail.
+pub fn is_url_in_brackets(line: &str) -> bool {
+    line.trim_start().strip_prefix('<').is_some_and(is_url)
+}
+
+/// The URL in a cell of the column of URLs.
+pub fn url_of_cell(cell: &str) -> Result<String, Reason> {
+    let cell = trim_copied(cell);
+    match cell.matches("://").count() {
+        0 => Err(Reason::NoUrl),
+        1 => Ok(cell.into()),
+        _ => Err(Reason::SeveralUrls),
+    }
+}
+
+/// A line without its comments, and whether all of it is a comment.
+fn uncomment(line: &str) -> (&str, bool) {
+    let line = line.trim_start_matches(|c: char| c == '"' || c.is_whitespace());
+    let is_comment = ["#", "//", ";"].iter().any(|mark| line.starts_with(mark));
+    let line = if is_comment { line.trim_start_matches(['#', '/', ';']) } else { line };
+    let end = [" #", "\t#"].iter().filter_map(|mark| line.find(mark)).min();
+    (end.and_then(|end| line.get(..end)).unwrap_or(line), is_comment)
+}
+
+fn read_line(line: &str) -> Result<Found<'_>, Reason> {
+    let found = Found::first_in(line).ok_or(Reason::NoUrl)?;
+    if found.after.contains("://") {
+        return Err(Reason::SeveralUrls);
+    }
+    if found.field().is_some_and(|name| columns::url_rank(name, &ReadingOptions::default()).is_none()) {
+        return Err(Reason::OtherField);
+    }
+    Ok(found)
+}
+
+pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
+    let mut records = Records::default();
+    let (mut with_urls, mut unreadable, mut first_with_text) = (0, Vec::new(), None);
+    for (number, line) in (1..).zip(text.lines()) {
+        let (line, is_comment) = uncomment(line);
+        let is_heading = with_urls == 0 && columns::url_rank(line, options).is_some();
+        if is_heading || !line.contains(char::is_alphanumeric) {
+            continue;
+        }
+        match read_line(line) {
+            // A comment such as `# see https://example.org` is not a row that somebody has switched off.
+            Ok(found) if is_comment && found.has_other_text() => {}
+            Err(_) if is_comment => {}
+            Err(reason) => {
+                unreadable.push(number);
+                records.skipped.add(reason, number);
+            }
+            Ok(found) => {
+                with_urls += 1;
+                if is_comment && !options.include_commented {
+                    records.skipped.add(Reason::Commented, number);
+                    continue;
+                }
+                if found.has_other_text() {
+                    first_with_text.get_or_insert(number);
+                }
+                records.rows.push(Record { line: number, url: found.url.into(), cells: Vec::new() });
+            }
+        }
+    }
+    if let Some(first) = unreadable.first().filter(|_| unreadable.len() > with_urls) {
+        let hint = if text.contains("\nArchive-http:") {
+            format!("this looks like Debian's list. Convert it first:\n{DEBIAN_RECIPE}")
+        } else {
+            FORMS.into()
+        };
+        let message = format!("this is not a list of URLs: most lines, such as line {first}, do not name one service");
+        return Err(Failure::new(message, hint));
+    }
+    if let Some(line) = first_with_text {
+        records.notes.push(format!(
+            "only the URLs are read, and not the text beside them, as in line {line}; labels need a header such as \
+             `url,country`"
+        ));
+    }
+    Ok(records)
+}

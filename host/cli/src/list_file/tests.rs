@@ -1,0 +1,228 @@
+//! Lists as people save them, and files that only look like lists.
+
+use std::process::Command;
+
+use super::*;
+
+const DEBIAN: &str = "Site: origin.example\nCountry: SE Sweden\nSponsor: One https://sponsor.example/\n\n\
+    Site: a.example\nCountry: DE Germany\nCountry: AT Austria\nArchive-http: /debian/\nSponsor: Two https://two.example/\n\n\
+    Site: b.example\nArchive-http: /pub/debian/\n";
+const GENTOO: &str = r#"<?xml version="1.0"?>
+<mirrors>
+  <mirrorgroup region="Europe" country="DE" countryname="Germany">
+    <mirror>
+      <uri protocol="https" partial="n">https://a.example/gentoo/</uri>
+    </mirror>
+    <!--<mirror>
+      <uri protocol="https" partial="n">https://gone.example/</uri>
+    </mirror>-->
+  </mirrorgroup>
+</mirrors>
+"#;
+
+/// Each row as `LINE URL ID KEY=VALUE…`, and then each skipped line as `LINE reason`.
+fn read_with(text: &str, reading: &ReadingOptions, columns: &ColumnOptions) -> Result<Vec<String>, Failure> {
+    let list = ListFile::parse(text, reading, columns)?;
+    let mut shown = Vec::new();
+    for (at, row) in list.rows.iter().enumerate() {
+        let labels = row.labels.iter().map(|(key, value)| format!("{key}={value}"));
+        let words = [list.line(at).to_string(), row.url.clone()].into_iter().chain(row.id.clone()).chain(labels);
+        shown.push(words.collect::<Vec<_>>().join(" "));
+    }
+    for group in list.skipped.json().as_array().unwrap() {
+        let reason = group["reason"].as_str().unwrap();
+        shown.extend(group["lines"].as_array().unwrap().iter().map(|line| format!("{line} {reason}")));
+    }
+    Ok(shown)
+}
+
+#[track_caller]
+fn read(text: &str) -> Vec<String> {
+    read_with(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap()
+}
+
+fn refusal(text: &str) -> String {
+    read_with(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap_err().to_string()
+}
+
+fn labels(choice: &str) -> ColumnOptions {
+    ColumnOptions { labels: choice.split(',').map(Into::into).collect(), id_column: None }
+}
+
+#[test]
+fn tables_of_spreadsheet_programs_are_read_as_meant() {
+    for text in [
+        "id,url,country_code,weight\na,http://a.example/,\"DE,AT\",1000\nb,https://b.example,,\n",
+        "ID;URL;Country Code;Weight\r\na;http://a.example/;DE,AT;1 000\r\nb;https://b.example;;\r\n;;;\r\n",
+        "Mirror URL\tid\tcountryCode\tweight\rhttp://a.example/\ta\tDE,AT\t1000.0\rhttps://b.example\tb",
+        "# id, url, country code, weight,,\na, http://a.example/\u{a0}, \"DE,AT\", 1000,,\nb,https://b.example,,,,\n",
+    ] {
+        assert_eq!(
+            read(text),
+            ["2 http://a.example/ a country_code=DE,AT weight=1000", "3 https://b.example b"],
+            "{text}"
+        );
+    }
+    let paged =
+        "sep=;\nMirror;2027\n\nurl;city\nhttp://a.example;\"New\nYork\"\n# a \"note\nurl;city\nhttp://b.example;\n";
+    assert_eq!(read(paged), ["5 http://a.example city=New York", "9 http://b.example"]);
+    assert_eq!(read("city,url\n\"New\nYork\",http://a.example\n"), ["2 http://a.example city=New York"]);
+}
+
+#[test]
+fn each_row_of_a_table_is_read_or_counted() {
+    let text = "http://a.example,DE\nurl,country\nhttp://b.example,DE\n#http://c.example,DE\n,FR\nd.example,FR\n\
+                http://e.example,Korea, South\nhttp://f.example http://g.example,DE\nhttp://h.example/f$release,DE\n";
+    let expected = [
+        "3 http://b.example country=DE",
+        "1 above_header",
+        "4 commented",
+        "5 no_url",
+        "6 no_url",
+        "8 several_urls",
+        "7 too_many_cells",
+        "9 variable",
+    ];
+    assert_eq!(read(text), expected);
+    let swallowing = "url,note\nhttp://a.example,\"fast\nhttp://b.example,new\nhttp://c.example,old\"\n";
+    assert!(refusal(swallowing).contains("a quote in line 2 is not closed"));
+}
+
+#[test]
+fn lines_are_read_with_what_people_write_around_urls() {
+    for line in [
+        "https://a.example/arch/",
+        "  \"https://a.example/arch/\",  ",
+        "Server = https://a.example/arch/$repo/os/$arch",
+        "baseurl=https://a.example/arch/${release}",
+        "- <https://a.example/arch/> # moved from http://old.example",
+        "deb https://a.example/arch/ stable main",
+        "DE\thttps://a.example/arch/\tadmin@a.example",
+    ] {
+        assert_eq!(read(&format!("# see https://example.org\n\n{line}")), ["3 https://a.example/arch/"], "{line}");
+    }
+    let text = "URL\nntp://a.example\nhttp://[::1]:81\nntp://c.example\nEurope\ngpgkey=https://a.example/key\n";
+    let expected = ["2 ntp://a.example", "3 http://[::1]:81", "4 ntp://c.example", "5 no_url", "6 other_field"];
+    assert_eq!(read(text), expected);
+}
+
+#[test]
+fn commented_lines_need_an_option() {
+    let text = "## From https://example.org/list\n## Germany\n#Server = http://a.example/$repo\n// http://b.example\n";
+    assert!(refusal(text).contains("--include-commented"));
+    assert_eq!(read(&format!("{text}http://c.example")), ["5 http://c.example", "3 commented", "4 commented"]);
+    let reading = ReadingOptions { include_commented: true, url_column: None };
+    let all = |text| read_with(text, &reading, &ColumnOptions::default()).unwrap();
+    assert_eq!(all(text), ["3 http://a.example/", "4 http://b.example"]);
+    assert_eq!(all("url,country\n# http://a.example,DE\n"), ["2 http://a.example country=DE"]);
+}
+
+#[test]
+fn json_is_read_with_the_line_of_each_item() {
+    let rows = [
+        r#"{"url": "http:\/\/a.example", "id": 7, "country": ["DE", "AT"]}"#,
+        r#"{"url": "http://b.example", "country": null}"#,
+    ];
+    for text in [
+        format!("[\n{},\n{}]", rows[0], rows[1]),
+        format!("// exported\n{}\n{}\n", rows[0], rows[1]),
+        format!("```json\n[{},\n{}]\n```\n", rows[0].replace('7', "7.0"), rows[1]),
+        format!(
+            "{{\"url\": \"http://list.example\", \"tags\": [], \"data\": {{\"urls\": [\n{},\n{}]}}}}",
+            rows[0], rows[1]
+        ),
+    ] {
+        assert_eq!(read(&text), ["2 http://a.example 7 country=DE,AT", "3 http://b.example"], "{text}");
+    }
+    assert_eq!(read("[\"http://a.example\",\nnull]"), ["1 http://a.example", "2 no_url"]);
+    assert_eq!(read(r#"{"url": "http://a.example"}"#), ["1 http://a.example"]);
+}
+
+#[test]
+fn a_file_without_rows_is_an_empty_list() {
+    for text in ["", "\n# none\n", "url\n", "url,country\n", "[]", r#"{"urls": []}"#] {
+        assert_eq!(read(text), [""; 0], "{text}");
+    }
+}
+
+#[test]
+fn a_file_of_another_form_is_refused() {
+    for (text, expected) in [
+        (DEBIAN, lines::DEBIAN_RECIPE),
+        (GENTOO, lines::GENTOO_RECIPE),
+        ("<html><a href=\"https://login.example\">Sign in</a></html>", "XML or HTML"),
+        ("- name: a\n  homepage: https://a.example\n  url: https://a.example/pub\n", "such as line 1"),
+        ("a.example\nb.example\n", "https://mirror.example.org"),
+        ("url,country\na.example,DE\n", "https://mirror.example.org"),
+        ("site,sponsor\na.example,https://sponsor.example\n", "URLs in `sponsor`"),
+        ("url,url\nhttp://a.example,http://b.example\n", "`url` twice"),
+        ("url,country,Country\nhttp://a.example,DE,FR\n", "`country` twice"),
+        (r#"[{"host": "a.example", "details": "https://list.example/a"}]"#, "URLs in `details`"),
+        (r#"{"old": ["http://a.example"], "new": ["http://b.example"]}"#, "`new`, `old`"),
+        (r#"{"errors": [], "a": {"url": "http://a.example"}}"#, "no list with URLs"),
+        (r#"[{"urls": ["http://a.example", "https://a.example"]}]"#, "jq"),
+        (r#"[{"url": "http://a.example"},"#, "not valid JSON"),
+    ] {
+        assert!(refusal(text).contains(expected), "{text}: {}", refusal(text));
+    }
+    let reading = ReadingOptions { url_column: Some("download link".into()), include_commented: false };
+    let chosen = read_with("url,Download Link\nhttp://a.example,http://b.example\n", &reading, &ColumnOptions::none());
+    assert_eq!(chosen.unwrap(), ["2 http://b.example"]);
+}
+
+#[test]
+fn the_recipes_give_lists_and_are_in_the_manual() {
+    let folder = tempfile::tempdir().unwrap();
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lists.md")).unwrap();
+    let debian = ["2 http://a.example/debian/ country=DE", "3 http://b.example/pub/debian/"];
+    for (recipe, (input, text), output, expected) in [
+        (lines::DEBIAN_RECIPE, ("Mirrors.masterlist", DEBIAN), "debian.csv", &debian[..]),
+        (lines::GENTOO_RECIPE, ("distfiles.xml", GENTOO), "gentoo.csv", &["2 https://a.example/gentoo/ country=DE"]),
+    ] {
+        std::fs::write(folder.path().join(input), text).unwrap();
+        assert!(Command::new("sh").args(["-c", recipe]).current_dir(folder.path()).status().unwrap().success());
+        assert_eq!(read(&std::fs::read_to_string(folder.path().join(output)).unwrap()), expected);
+        assert!(manual.contains(recipe), "{recipe}");
+    }
+}
+
+#[test]
+fn columns_that_are_private_or_change_are_labels_only_on_request() {
+    let text = "url,country,admin,last sync\nhttp://a.example,DE,Ann <ann@a.example>,2027-01-31T22:00:00Z\n";
+    assert_eq!(read(text), ["2 http://a.example country=DE"]);
+    let notes = ListFile::parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes.concat();
+    assert!(["`admin`", "`last_sync`", "--labels"].iter().all(|part| notes.contains(part)), "{notes}");
+
+    let status = "url,a,b,c,d,e,f,delay,country,country_code\nhttp://a.example,1,2,3,4,5,6,7,Germany,DE\n";
+    assert_eq!(read(status), ["2 http://a.example country=Germany country_code=DE"]);
+    let choose = |choice| read_with(status, &ReadingOptions::default(), &labels(choice));
+    assert_eq!(choose("country=country_code,delay").unwrap(), ["2 http://a.example country=DE delay=7"]);
+    assert_eq!(choose("none").unwrap(), ["2 http://a.example"]);
+    for wrong in ["land", "a,a", "1=a", "a,b,c,d,e,f,delay,country,country_code"] {
+        assert!(choose(wrong).unwrap_err().is_usage_error, "{wrong}");
+    }
+}
+
+#[test]
+fn rows_that_give_no_member_are_counted_with_their_lines() {
+    let text = "# mirrors\nhttp://a.example/x\nrsync://a.example/x\nhttps://a.example/x\n";
+    let list = ListFile::parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    let (members, skipped) = list.into_members();
+    assert_eq!(members.iter().map(|(line, _)| *line).collect::<Vec<_>>(), [4]);
+    let text = skipped.text();
+    assert!(text.contains("skipped 1 row (line 2)") && text.contains("skipped 1 row (line 3)"), "{text}");
+}
+
+#[test]
+fn fuzz_lists() {
+    let samples = [
+        "Mirrors\nid;url;country;weight\na;http://a.example/;\"DE\nAT\";1 000\n#b;https://b.example;;\n",
+        "## Germany\nServer = https://a.example/$repo # é\n#ntp://b.example\n",
+        r#"{"urls": [{"url": "https://a.example/", "country": ["DE"], "isos": true}, "http://b.example"]}"#,
+    ];
+    fuzz::check(samples, |bytes| {
+        let list =
+            ListFile::parse(&String::from_utf8_lossy(bytes), &ReadingOptions::default(), &ColumnOptions::default());
+        list.map(ListFile::into_members).is_ok()
+    });
+}

@@ -1,0 +1,216 @@
+//! An operator tries a list, and makes it a pool without any follower. An owner claims a member, gets paid, and later
+//! takes it over with a follower.
+
+use std::io::{BufRead as _, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use cluster::kit::{
+    Process, Site, WebServer, find_member, get, program, run, try_get, until, wait_for_rounds, wait_until_paid,
+    wait_until_paid_again,
+};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use serde_json::Value;
+
+const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
+                      [policy.check]\ncomponent = \"builtin:check-http\"\n\
+                      [policy.ban]\nconfig = { warn = 9000, suspend = 9001, ban = 9002 }\n";
+
+/// Serves the files of a folder over HTTPS until the tests end. Returns its URL.
+fn serve_with_tls(root: PathBuf, certificate_file: &Path) -> String {
+    let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
+    std::fs::write(certificate_file, certified.cert.pem()).unwrap();
+    let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
+    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certified.cert.der().clone()], key.into())
+        .unwrap();
+    let (config, listener) = (Arc::new(config), TcpListener::bind("127.0.0.1:0").unwrap());
+    let url = format!("https://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            answer_with_file(&root, StreamOwned::new(ServerConnection::new(config.clone()).unwrap(), stream));
+        }
+    });
+    url
+}
+
+/// A path that ends with `/` gets an empty page.
+fn answer_with_file(root: &Path, mut stream: impl Read + Write) {
+    let lines = BufReader::new(&mut stream).lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let Some(path) = head.first().and_then(|line| line.split(' ').nth(1)) else { return };
+    let file = if path.ends_with('/') { Ok(String::new()) } else { std::fs::read_to_string(root.join(&path[1..])) };
+    let (status, body) = file.map_or_else(|_| (404, String::new()), |body| (200, body));
+    let _client_may_be_gone = write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+}
+
+/// Answers with the time of this machine until the tests end. Returns its URL.
+fn serve_time() -> String {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let url = format!("ntp://{}", socket.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let mut request = [0; 48];
+        while let Ok((_, client)) = socket.recv_from(&mut request) {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+            let fraction = (u64::from(now.subsec_nanos()) << 32) / 1_000_000_000;
+            let now = ((now.as_secs() + 2_208_988_800) << 32 | fraction).to_be_bytes();
+            // Version 4, a server of stratum 1, and then the reference, origin, receive and transmit times.
+            let reply = [&[0x24, 1][..], &[0; 14], &now, &request[40..], &now, &now].concat();
+            socket.send_to(&reply, client).unwrap();
+        }
+    });
+    url
+}
+
+fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    list.as_array().unwrap().iter().map(|row| row[field].as_str().unwrap()).collect()
+}
+
+#[test]
+fn a_list_is_checked_without_a_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let [good, gone, moved] = ["200 OK", "404 Not Found", "301 Moved\r\nlocation: https://new.example/"]
+        .map(|head| format!("http://{}/pub", WebServer::start(Ipv4Addr::LOCALHOST, head).address));
+    let time = serve_time();
+    std::fs::write(folder.path().join("list"), format!("{good}\n{gone}\nrsync://a.example\n{moved}\n{time}\n"))
+        .unwrap();
+    let check =
+        |options: &[&str]| run(folder.path(), &[&["check", "--from", "list", "--timeout", "60s"], options].concat());
+
+    let output = check(&[]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    let lines: Vec<&str> = text.lines().collect();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(lines[1].starts_with("failed") && lines[1].contains(&gone) && lines[1].contains("answered 404"), "{text}");
+    assert!(lines[2].contains("redirects to https://new.example/"), "{text}");
+    assert!(text.contains("skipped 1 row (line 3)") && text.contains("checked 4 URLs"), "{text}");
+
+    // A busy machine answers late, which would leave the time server's result unknown.
+    let output = check(&["--json", "--component", "builtin:check-ntp", "--policy-config", r#"{"max_offset":"60s"}"#]);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(output.status.success() && report["results"][0]["line"] == 5 && report["passed"] == 1, "{report}");
+    assert_eq!(report["skipped"][0]["lines"], serde_json::json!([1, 2, 4]), "{report}");
+}
+
+#[test]
+fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, CHECKS);
+    let (api, home) = (site.api.as_str(), site.folder.as_path());
+    let (www, authority) = (home.join("www"), home.join("authority.pem"));
+    let secure = serve_with_tls(www.clone(), &authority);
+    let [plain, broken, elsewhere] = ["200 OK", "404 Not Found", "200 OK"]
+        .map(|head| format!("http://{}", WebServer::start(Ipv4Addr::LOCALHOST, head).address));
+    let command = |line: &str| {
+        let mut command = Command::new(program());
+        command.args(line.split(' ')).current_dir(home).env("SSL_CERT_FILE", &authority).stdin(Stdio::null());
+        command
+    };
+    let ends_with = |code: i32, line: &str| {
+        let output = command(line).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+        text
+    };
+    let (ok, refusal) = (|line: &str| ends_with(0, line), |line: &str| ends_with(1, line));
+    let as_owner = |line: &str| ok(&format!("{line} --owner-key owner.key --api {api}"));
+    let write_list = |rows: &[String]| {
+        std::fs::write(home.join("list.csv"), format!("id,url,country\n{}", rows.join("\n"))).unwrap()
+    };
+    let wait_for_pool = |query: &str, expected: &[&str]| {
+        until(&format!("the pool {expected:?}"), || {
+            let pool = try_get(api, &format!("/v1/pool{query}"))?;
+            let mut names = texts(&pool["entries"], "name");
+            names.sort_unstable();
+            (names == expected).then_some(())
+        });
+    };
+    let member = |name: &str| find_member(api, name).unwrap();
+    let _supernode = Process::spawn("super-1", home, &mut command("run"), Stdio::piped());
+    until("the first round", || try_get(api, "/v1/status").filter(|status| status["round"].as_u64() > Some(1)));
+
+    let rows = [format!("mine,{secure}/pub/,DE"), format!("other,{plain},FR"), format!("broken,{broken},DE")];
+    write_list(&rows);
+    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 members") && find_member(api, "mine").is_none());
+    assert!(ok("nodes sync list.csv --yes").contains("has 3 members: 3 added"));
+    wait_for_pool("", &["mine", "other"]);
+    wait_for_pool("?label=country=DE", &["mine"]);
+    ok("nodes set other --label country=DE --label weight=5");
+    let changes = get(api, "/v1/changes")["changes"].clone();
+    assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
+    assert_eq!(get(api, "/v1/changes")["changes"], changes);
+    wait_for_pool("?label=country=DE", &["mine", "other"]);
+    ok("nodes set other --remove-label country");
+    assert_eq!(member("other")["labels"], serde_json::json!({ "country": "FR", "weight": "5" }));
+
+    let before = member("other");
+    write_list(&rows[..1]);
+    let text = refusal("nodes sync list.csv --yes");
+    assert!(text.contains("dropped  other") && text.contains("--allow-shrink"), "{text}");
+    ok("nodes sync list.csv --yes --allow-shrink");
+    wait_for_pool("", &["mine"]);
+    write_list(&rows);
+    assert!(ok("nodes sync list.csv --yes").contains("2 returned"));
+    wait_for_pool("", &["mine", "other"]);
+    let after = member("other");
+    assert_eq!((&after["node"], &after["joined_round"]), (&before["node"], &before["joined_round"]));
+    assert!(member("broken")["strikes"] == 0 && member("mine")["earned"] == 0);
+
+    ok("key new owner.key");
+    let owner = ok("key show owner.key").trim().to_owned();
+    assert!(refusal("nodes verify mine --yes").contains("answered 404"));
+    std::fs::create_dir_all(www.join(".well-known")).unwrap();
+    std::fs::write(www.join(".well-known/pingward-owner"), ok("key show owner.key")).unwrap();
+    let other_key = ok("key show node.key");
+    assert!(refusal(&format!("nodes verify mine --yes --owner {}", other_key.trim())).contains(&owner));
+    assert!(ok("nodes verify mine --yes").contains(&format!("mine now belongs to {owner}")));
+    assert!(ok("nodes verify mine --yes").contains("nothing changed"));
+    wait_until_paid(api, "mine");
+    as_owner("owner payout-address account-1");
+    ok("payout close first --yes");
+    let payout = ok("payout export first --config node.toml");
+    assert!(payout.contains("account-1") && member("other")["earned"] == 0, "{payout}");
+
+    as_owner("maintenance declare --for 1h --node mine");
+    wait_for_pool("", &["other"]);
+    as_owner("maintenance end --node mine");
+    wait_for_pool("", &["mine", "other"]);
+
+    // Neither a sync nor an approval lets another server earn for this owner, or gives the member a second owner.
+    let before = member("mine");
+    write_list(&[format!("mine,{elsewhere}/pub/,DE"), rows[1].clone(), rows[2].clone()]);
+    let text = ok("nodes sync list.csv --yes");
+    assert!(text.contains("skipped 1 row (line 2)"), "{text}");
+    refusal(&format!("nodes set mine --endpoint {elsewhere}/pub/"));
+    std::fs::write(www.join(".well-known/pingward-owner"), other_key).unwrap();
+    assert!(refusal("nodes verify mine --yes").contains("belongs to"));
+    wait_for_rounds(api, 2);
+    let after = wait_until_paid_again(api, "mine");
+    assert_eq!((&after["endpoint"], &after["owner"]), (&before["endpoint"], &before["owner"]));
+
+    let follower = Site::of_follower(folder.path(), "mine", &site);
+    as_owner("owner replace-key mine --yes --new-key ../mine/node.key");
+    until("the new key", || find_member(api, "mine").filter(|node| node["node"] != before["node"]));
+    let _follower = follower.start();
+    until("a ping of the follower", || {
+        try_get(&follower.api, "/v1/status").filter(|status| status["presence"] == "up")
+    });
+    let after = wait_until_paid_again(api, "mine");
+    assert!(after["list"].is_null() && after["connected"] == true, "{after}");
+    for kept in ["joined_round", "owner", "payout_address", "paid_out", "endpoint"] {
+        assert_eq!(after[kept], before[kept], "{kept}");
+    }
+    let findings = follower.doctor();
+    assert!(findings.contains(&format!("checked {secure}/pub; passed")), "{findings}");
+    write_list(&rows);
+    assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
+    wait_for_pool("", &["mine", "other"]);
+    assert!(ok("audit --config node.toml").contains("confirmed: no difference"));
+}
