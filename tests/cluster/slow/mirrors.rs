@@ -104,19 +104,32 @@ fn assert_no_stale_answer_after_two_rounds(shell: &mut Shell, broken: &str) {
     });
 }
 
-fn assert_only_fresh_mirrors_were_paid(shell: &mut Shell) {
+/// The second mirror has no owner.
+fn assert_only_fresh_mirrors_with_owners_were_paid(shell: &mut Shell) {
     let rewards = get(shell, "8080/v1/rewards");
     let paid = rewards["rewards"].as_array().unwrap().iter().filter(|row| row["earned"].as_i64() > Some(0));
-    assert_eq!(texts(&paid.cloned().collect(), "/name"), FRESH);
+    assert_eq!(texts(&paid.cloned().collect(), "/name"), ["mirror-1", "mirror-3"]);
+}
+
+/// Waits until nginx serves a mirror list with the mirrors on these ports.
+fn wait_for_mirror_list(shell: &mut Shell, ports: &[u16]) {
+    let expected: BTreeSet<String> =
+        ports.iter().map(|port| format!("Server = http://127.0.0.1:{port}/$repo/os/$arch")).collect();
+    until(&format!("a mirror list with {ports:?}"), || {
+        let (_, list) = shell.run_line("curl -s http://127.0.0.1:9010/mirrorlist");
+        let lines: BTreeSet<String> = list.lines().filter(|line| !line.starts_with('#')).map(String::from).collect();
+        (lines == expected).then_some(())
+    });
 }
 
 /// Waits as a reader of the page would, and adds the steps of this test.
 fn prepare_for(shell: &mut Shell, line: &str, is_broken: bool) {
     match line {
-        _ if line.starts_with("TOKEN=") => {
+        _ if line.starts_with("pingward nodes sync") => {
             until("the first round", || get(shell, "8080/v1/pool")["round"].as_u64().filter(|round| *round > 0));
             shell.run_ok(PROMETHEUS);
         }
+        _ if line.ends_with("9010/mirrorlist") => wait_for_mirror_list(shell, &[9001, 9002]),
         "pingward pool" => {
             wait_for_pool(shell, &FRESH);
             add_useless_members(shell);
@@ -128,13 +141,19 @@ fn prepare_for(shell: &mut Shell, line: &str, is_broken: bool) {
                 (targets == ["127.0.0.1:9001", "127.0.0.1:9002", "127.0.0.1:9003"]).then_some(())
             });
         }
-        _ if line.contains("curl") => assert_no_stale_answer_after_two_rounds(shell, "mirror-2"),
+        _ if line.contains("curl") => {
+            assert_no_stale_answer_after_two_rounds(shell, "mirror-2");
+            wait_for_mirror_list(shell, &[9001, 9003]);
+        }
         _ if line.starts_with("pingward owner") => {
             wait_for_balancer(shell, &FRESH);
-            assert_only_fresh_mirrors_were_paid(shell);
+            until("points of the claimed mirror", || {
+                (shell.json("pingward nodes mirror-1")["earned"].as_i64() > Some(0)).then_some(())
+            });
+            assert_only_fresh_mirrors_with_owners_were_paid(shell);
         }
         _ if line.starts_with("kill") => {
-            let paid = shell.json("pingward earnings --config mirror-1/node.toml")["payouts"].take();
+            let paid = shell.json("pingward earnings --owner owner.key")["payouts"].take();
             assert!(paid[0]["address"] == "account-1" && paid[0]["amount"].is_string(), "{paid}");
             assert!(shell.run_ok("pingward audit --config super-1/node.toml").contains("confirmed: no difference"));
         }
@@ -160,16 +179,18 @@ fn the_tutorial_pays_and_balances_only_fresh_mirrors() {
     let mut shell = Shell::start(bash, folder.path(), programs.path());
     shell.run_ok("unset http_proxy all_proxy HTTP_PROXY ALL_PROXY");
     let page = std::fs::read_to_string(repository().join("host/docs/mirrors.md")).unwrap();
+    let until_served = page.split("curl -sS").next().unwrap();
+    assert!(until_served.lines().filter(|line| line.starts_with("pingward ")).count() <= 6);
     let mut is_broken = false;
     for line in blocks(&page).iter().filter(|block| block.language == "sh").flat_map(|block| &block.lines) {
         prepare_for(&mut shell, line, is_broken);
-        if line.starts_with("pingward explain") || line.starts_with("grep") {
+        if line.starts_with("pingward explain") {
             wait_for_output(&mut shell, line, "3 days behind, limit 6 h");
         } else if line.ends_with('&') {
             // A job must not write into the output of later commands.
             shell.run_ok(&format!("{{ {line} }} >>jobs.log 2>&1"));
         } else if line.starts_with("pingward check") {
-            wait_for_output(&mut shell, line, "passed");
+            wait_for_output(&mut shell, line, "2 passed, 1 failed");
         } else {
             shell.run_ok(line);
         }
