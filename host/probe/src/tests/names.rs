@@ -1,6 +1,6 @@
 //! The filter, and endpoints with names. The resolvers are the tests' own.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, mpsc};
@@ -95,10 +95,10 @@ async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
 #[tokio::test]
 async fn names_that_hang_do_not_delay_the_others_of_a_long_list() {
     let (release, released) = mpsc::channel::<()>();
-    let (released, threads) = (Mutex::new(released), Arc::new(Mutex::new(HashSet::new())));
+    let (released, threads) = (Mutex::new(released), Arc::new(Mutex::new(BTreeSet::new())));
     let used = Arc::clone(&threads);
     let resolver = Resolver::new(move |name| {
-        used.lock().unwrap().insert(std::thread::current().id());
+        used.lock().unwrap().insert(format!("{:?}", std::thread::current().id()));
         if name.starts_with("hangs") {
             released.lock().unwrap().recv().unwrap_err();
         }
