@@ -80,7 +80,7 @@ pub(crate) fn run_engine(arguments: &str) -> Result<()> {
     let filter = Filter { networks: vec![Network { address: service.ip(), prefix: 32 }], ..Filter::default() };
     let meta = &cluster.state.meta;
     let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
-    let (engine, runtime) = (Engine::default(), tokio::runtime::Builder::new_current_thread().build()?);
+    let (engine, runtime) = (Engine::new(Default::default()), tokio::runtime::Builder::new_current_thread().build()?);
     for (number, line) in (0_u128..).zip(std::io::stdin().lines()) {
         line?;
         let (before, ended) = (cpu_time()?, Arc::new(Notify::new()));
