@@ -1,6 +1,7 @@
 //! Simulates whole clusters in simulated time. Supers run the kernel over a model of Raft. Followers run the program's
 //! own role, and restart with only their files. Supers come and go, clocks jump, bits flip, and owners claim points and
 //! declare maintenance. The network splits into partitions, drops packets, and delays, duplicates and reorders messages.
+//! Listed members have a service and no follower. Their rows leave the list and return, and owners claim some of them.
 //!
 //! An oracle knows the true state of all nodes and checks invariants after every event. No member gets a strike that it
 //! does not deserve, each member that answers and may be paid is paid, a broken service is struck in time, the pool lists the
@@ -32,6 +33,8 @@ pub mod random;
 
 mod faults;
 mod follower;
+mod list;
+mod members;
 mod net;
 mod operator;
 mod payouts;
@@ -114,7 +117,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 18] = [
+    pub const FLAGS: [(&str, Self); 19] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -133,10 +136,11 @@ impl Scenario {
         ("--slow-uplink", Self::Scripted(Script::SlowUplink)),
         ("--skewed-clock", Self::Scripted(Script::SkewedClock)),
         ("--cut-super", Self::Scripted(Script::CutSuper)),
+        ("--new-list", Self::Scripted(Script::NewList)),
     ];
 
     /// Whether followers provide services, and checks are enforced.
-    const fn has_services(self) -> bool {
+    pub const fn has_services(self) -> bool {
         matches!(self, Self::Services | Self::Scripted(_))
     }
 
@@ -161,6 +165,8 @@ pub struct Options {
     pub closes_payouts: bool,
     /// Number of followers in a script; 0 = eight.
     pub members: usize,
+    /// Number of listed members beside the followers, in a scenario with services; 0 = none, or 24 in [`Script::NewList`].
+    pub listed: usize,
     /// Number of supers in a script; 0 = three.
     pub supers: u8,
     /// An excuse that the leader leaves out, to show which scenario needs it.

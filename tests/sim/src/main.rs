@@ -13,8 +13,9 @@
 //! until the faults stop. `--failovers` lets supers fail in quick succession. `--services` enforces checks, and
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
 //! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
-//! `--members` and `--supers` set the size of a script's cluster. `--payouts` adds payouts to any scenario, and
-//! `--without` takes one excuse out of the rules, such as `--without patience`.
+//! `--members` and `--supers` set the size of a script's cluster. `--listed` adds listed members to a script or to
+//! `--services`. `--payouts` adds payouts to any scenario, and `--without` takes one excuse out of the rules, such as
+//! `--without patience`.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -59,7 +60,7 @@ fn main() -> ExitCode {
             continue;
         }
         let value = match argument.as_str() {
-            "--seed" | "--seeds" | "--seconds" | "--members" | "--supers" => arguments.next(),
+            "--seed" | "--seeds" | "--seconds" | "--members" | "--listed" | "--supers" => arguments.next(),
             _ => None,
         };
         match (argument.as_str(), value.as_deref().and_then(parse_range)) {
@@ -67,11 +68,12 @@ fn main() -> ExitCode {
             ("--seeds", Some(range)) => seeds = range,
             ("--seconds", Some(range)) => options.length_us = range.start.saturating_mul(sim::S),
             ("--members", Some(range)) if (2..=250).contains(&range.start) => options.members = range.start as usize,
+            ("--listed", Some(range)) if range.start <= 250 => options.listed = range.start as usize,
             ("--supers", Some(range)) if (1..=5).contains(&range.start) => options.supers = range.start as u8,
             _ => {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
-                     usage: sim [{}] [--members 2-250] [--supers 1-5] [--without EXCUSE] [--payouts] \
+                     usage: sim [{}] [--members 2-250] [--listed 0-250] [--supers 1-5] [--without EXCUSE] [--payouts] \
                      [--seconds N] [--seed N | --seeds A..B]",
                     Scenario::FLAGS.map(|(flag, _)| flag).join(" | ")
                 );
@@ -81,6 +83,10 @@ fn main() -> ExitCode {
     }
     if (options.members > 0 || options.supers > 0) && !matches!(options.scenario, Scenario::Scripted(_)) {
         eprintln!("`--members` and `--supers` apply only to a script; add one, such as `--lone-fault`");
+        return ExitCode::from(2);
+    }
+    if options.listed > 0 && !options.scenario.has_services() {
+        eprintln!("`--listed` needs checks of services; add `--services` or a script, such as `--lone-fault`");
         return ExitCode::from(2);
     }
     match seed {
@@ -193,9 +199,12 @@ fn repeat_command(seed: u64, options: Options) -> String {
         if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
     let payouts = if options.closes_payouts { "--payouts " } else { "" };
     let members = if options.members > 0 { format!("--members {} ", options.members) } else { String::new() };
+    let listed = if options.listed > 0 { format!("--listed {} ", options.listed) } else { String::new() };
     let supers = if options.supers > 0 { format!("--supers {} ", options.supers) } else { String::new() };
     let without = options.without.map(|kind| format!("--without {} ", kind.name())).unwrap_or_default();
-    format!("cargo run --release --bin sim -- {scenario}{members}{supers}{without}{payouts}{seconds}--seed {seed}")
+    format!(
+        "cargo run --release --bin sim -- {scenario}{members}{listed}{supers}{without}{payouts}{seconds}--seed {seed}"
+    )
 }
 
 /// For runs in which lossy paths are the only faults: prints how many turns followers missed, and how often one was

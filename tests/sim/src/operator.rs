@@ -103,6 +103,7 @@ impl World {
         }
         self.watch_followers();
         self.accept_losses();
+        self.keep_list();
         if self.options.closes_payouts {
             self.run_payouts();
         }

@@ -1,4 +1,4 @@
-//! The services of followers, and the results that their checks have.
+//! The services of members, and the results that their checks have.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -73,14 +73,14 @@ pub(crate) struct Services {
     pub(crate) reports_offsets: bool,
     /// When a fault last began or ended that can hit many services, other than a super's lack of a route.
     pub(crate) last_shared_fault_us: Micros,
-    /// For each follower, when each fault of its service began.
+    /// For each member, when each fault of its service began.
     pub(crate) broken: BTreeMap<usize, Vec<(Micros, ServiceFault)>>,
 }
 
 impl Services {
-    /// Since when a follower's service has been broken, and how.
-    pub(crate) fn fault_of(&self, follower: usize) -> Option<(Micros, ServiceFault)> {
-        self.broken.get(&follower)?.first().copied()
+    /// Since when a member's service has been broken, and how.
+    pub(crate) fn fault_of(&self, member: usize) -> Option<(Micros, ServiceFault)> {
+        self.broken.get(&member)?.first().copied()
     }
 
     /// Whether a super cannot reach any service.
@@ -104,18 +104,18 @@ impl World {
     pub(crate) fn check_service(
         &mut self,
         id: Id,
-        follower: usize,
+        member: usize,
         host: &Host,
         plan: &CheckPlan,
         round: RoundId,
     ) -> CheckResult {
         let drops_packets = self.services.routes.get(&id).and_then(|faults| faults.first().copied());
-        let fault = self.services.fault_of(follower).map(|(_, fault)| fault).filter(|fault| fault.shows_in(round));
+        let fault = self.services.fault_of(member).map(|(_, fault)| fault).filter(|fault| fault.shows_in(round));
         if drops_packets == Some(false) {
             return Verdict::from(HostReason::NoRoute).into();
         }
         let uplink_percent = self.services.slow_uplinks.get(&id).copied().unwrap_or(0);
-        let usual_us = plan.timeout_us * (self.distance_percent(follower) + uplink_percent) / 100;
+        let usual_us = plan.timeout_us * (self.distance_percent(member) + uplink_percent) / 100;
         let duration_us = usual_us + self.random.below(plan.timeout_us / 20);
         if drops_packets == Some(true) || fault == Some(ServiceFault::Hangs) || duration_us >= plan.timeout_us {
             self.count("checks timed out");
@@ -123,14 +123,14 @@ impl World {
             return CheckResult { verdict, duration_us: plan.timeout_us as u32 };
         }
         let duration_us = duration_us as u32;
-        let lacks_family = matches!(host, Host::Ip(Ip::V6(_))) && follower < self.services.ipv4_only;
+        let lacks_family = matches!(host, Host::Ip(Ip::V6(_))) && member < self.services.ipv4_only;
         if lacks_family || matches!(fault, Some(ServiceFault::Refuses | ServiceFault::Flaps)) {
             self.count("checks refused");
             return CheckResult { verdict: HostReason::Refused.with(PORT.into()), duration_us };
         }
         let is_wrong = plan.policy == Digest::of_policy(Digest::of(WRONG_CHECK), Digest::of(b"{}"));
-        let offset_ms = self.supers[usize::from(id)].clock_offset_ms + self.offset_ms(follower);
-        let age_us = self.age_us(follower);
+        let offset_ms = self.supers[usize::from(id)].clock_offset_ms + self.offset_ms(member);
+        let age_us = self.age_us(member);
         let is_fresh = age_us <= MAX_AGE_ROUNDS * self.interval_us;
         let is_on_time = offset_ms.unsigned_abs() <= OFFSET_MS;
         let (passes, reason, value) =
@@ -147,30 +147,30 @@ impl World {
     }
 
     /// Random numbers that are the same at each call, for one property of a service.
-    fn property(&self, follower: usize, property: u64) -> Random {
-        Random::new(mix(mix(self.seed) ^ mix(follower as u64 * 8 + property)))
+    fn property(&self, member: usize, property: u64) -> Random {
+        Random::new(mix(mix(self.seed) ^ mix(member as u64 * 8 + property)))
     }
 
     /// The shortest check of a healthy service, in percent of the time limit. With jitter, the longest takes half of the
     /// limit. In every third run, all services are far.
-    fn distance_percent(&self, follower: usize) -> u64 {
+    fn distance_percent(&self, member: usize) -> u64 {
         let nearest = if self.seed.is_multiple_of(3) { 33 } else { 1 };
-        self.property(follower, 0).between(nearest, 46)
+        self.property(member, 0).between(nearest, 46)
     }
 
-    fn offset_ms(&self, follower: usize) -> i64 {
-        self.property(follower, 1).below(2 * HEALTHY_OFFSET_MS + 1) as i64 - HEALTHY_OFFSET_MS as i64
+    fn offset_ms(&self, member: usize) -> i64 {
+        self.property(member, 1).below(2 * HEALTHY_OFFSET_MS + 1) as i64 - HEALTHY_OFFSET_MS as i64
     }
 
     /// The age of a service's copy. With even seeds, each service copies at another moment of the same period. With odd
     /// seeds, all copy together, as from an origin that publishes rarely.
-    fn age_us(&self, follower: usize) -> Micros {
-        if let Some((since_us, ServiceFault::IsStale)) = self.services.fault_of(follower) {
+    fn age_us(&self, member: usize) -> Micros {
+        if let Some((since_us, ServiceFault::IsStale)) = self.services.fault_of(member) {
             return MAX_AGE_ROUNDS * self.interval_us + 1 + self.now_us - since_us;
         }
         let (period_us, stop) = (COPY_ROUNDS * self.interval_us, &self.services.origin_stop);
         let is_staggered = self.seed.is_multiple_of(2);
-        let phase_us = if is_staggered { period_us * follower as u64 / self.followers.len() as u64 } else { 0 };
+        let phase_us = if is_staggered { period_us * member as u64 / self.member_count() as u64 } else { 0 };
         let last_copy_us = |before_us: Micros| before_us.saturating_sub((before_us + phase_us) % period_us);
         let tried_us = last_copy_us(self.now_us);
         self.now_us - if stop.contains(&tried_us) { last_copy_us(stop.start) } else { tried_us }

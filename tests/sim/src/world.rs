@@ -14,6 +14,8 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::faults::{Fault, Plan};
 use crate::follower::{Follower, WokenFollowers, data_folders};
+use crate::list::Row;
+use crate::members::OwnFaults;
 use crate::net::{FollowerMessage, Net, PeerMessage, SuperMessage};
 use crate::operator::Operator;
 use crate::oracle::Oracle;
@@ -102,6 +104,10 @@ pub(crate) struct World {
     pub(crate) net: Net,
     pub(crate) supers: Vec<Super>,
     pub(crate) followers: Vec<Follower>,
+    /// The listed members. Their numbers follow those of the followers.
+    pub(crate) rows: Vec<Row>,
+    /// By the number of the member.
+    pub(crate) own_faults: Vec<OwnFaults>,
     pub(crate) woken: Arc<WokenFollowers>,
     /// Contains the data folder of each follower.
     pub(crate) folders: tempfile::TempDir,
@@ -135,6 +141,8 @@ impl World {
             net: Net::default(),
             supers: Vec::new(),
             followers: Vec::new(),
+            rows: Vec::new(),
+            own_faults: vec![OwnFaults::NOT_STARTED; plan.followers + plan.listed],
             woken: Arc::default(),
             folders: data_folders(),
             by_key: BTreeMap::new(),
@@ -149,6 +157,7 @@ impl World {
         world.net.real_network = world.real.as_ref().map(|real| real.network());
         world.create_cluster();
         world.create_followers();
+        world.create_rows();
         world.begin_faults();
         world.schedule(crate::S, Event::Operator);
         world

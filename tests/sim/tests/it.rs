@@ -23,6 +23,15 @@ fn a_run_with_checks_of_services_keeps_all_invariants() {
 }
 
 #[test]
+fn a_mixed_pool_keeps_all_invariants_and_pays_only_claimed_rows() {
+    let services = Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() };
+    let counts = check(Options { listed: 8, closes_payouts: true, ..services }).counts;
+    for counter in ["listed, claimed and up", "listed, unclaimed and up", "listed members returned", "rows paid out"] {
+        assert!(counts.get(counter) > Some(&1), "{counter}: {counts:#?}");
+    }
+}
+
+#[test]
 fn a_run_with_the_real_raft_keeps_all_invariants_and_pays_every_point_once() {
     let result =
         check(Options { scenario: Scenario::Real, length_us: 160 * S, closes_payouts: true, ..Options::default() });
@@ -88,6 +97,15 @@ fn each_kind_of_broken_service_is_struck_among_healthy_ones() {
 }
 
 #[test]
+fn the_dead_rows_of_a_new_list_neither_trip_the_guard_nor_hide_a_broken_service() {
+    let counts = check(small(Script::NewList, 2, 1)).counts;
+    assert_eq!(counts.get("rounds suspect"), None);
+    for counter in ["broken alone and struck", "listed members returned"] {
+        assert!(counts.contains_key(counter), "{counter}: {counts:#?}");
+    }
+}
+
+#[test]
 fn a_slow_uplink_and_a_skewed_clock_cause_no_strike() {
     for script in [Script::SlowUplink, Script::SkewedClock] {
         let counts = check(small(script, 10, 1)).counts;
@@ -108,6 +126,7 @@ fn every_excuse_has_a_scenario_that_needs_it() {
             ExcuseKind::OtherSuper => (small(Script::TwoFamilies, 8, 3), 0, "was up, and is down"),
             ExcuseKind::CommonCause => (small(Script::StoppingOrigin, 3, 1), 0, "was up, and is down"),
             ExcuseKind::Patience => (small(Script::ShortOutages, 3, 1), 0, "was up, and is down"),
+            ExcuseKind::NeverPassed => (small(Script::NewList, 2, 1), 0, "is not suspended"),
             // The guard and the ban policy give these, so the merge cannot leave them out.
             ExcuseKind::SuspectRound | ExcuseKind::Maintenance => continue,
         };
@@ -122,6 +141,9 @@ fn the_oracle_detects_an_endless_excuse_and_an_excused_member_that_is_shown_as_u
     for (bug, expected) in [(PlantedBug::EndlessExcuse, "got no strike"), (PlantedBug::ExcusedAsUp, "did not serve")] {
         let violation = run_seed(0, Options { bug, ..small(Script::LoneFault, 3, 1) }).violation.unwrap_or_default();
         assert!(violation.contains(expected), "{bug:?}: {violation}");
+        let options = Options { bug, listed: 3, ..small(Script::NewList, 2, 1) };
+        let violation = run_seed(0, options).violation.unwrap_or_default();
+        assert!(violation.contains(expected) && violation.contains("listed member"), "{bug:?}: {violation}");
     }
 }
 

@@ -9,27 +9,9 @@ use crate::world::{Event, World};
 use crate::{MS, Micros};
 
 impl World {
-    /// Marks a follower as faulty. The oracle then does not expect that it is up.
-    pub(crate) fn mark_faulty(&mut self, at: usize) {
-        if self.followers[at].fault_count > 0 {
-            self.oracle.strikes.note_second_fault(at);
-        }
-        let follower = &mut self.followers[at];
-        follower.fault_count += 1;
-        (follower.healthy_since_us, follower.restarted_us, follower.goodbye) = (None, None, None);
-    }
-
-    pub(crate) fn unmark_faulty(&mut self, at: usize) {
-        let follower = &mut self.followers[at];
-        follower.fault_count -= 1;
-        if follower.fault_count == 0 {
-            follower.healthy_since_us = Some(self.now_us);
-        }
-    }
-
     /// Begins a fault of a follower's process, unless the process has one already.
     pub(super) fn begin_process_fault(&mut self, fault: Fault) {
-        let (at, interval_us) = (fault.follower, self.interval_us);
+        let (at, interval_us) = (fault.member, self.interval_us);
         if self.followers[at].health != Health::Healthy {
             return;
         }
@@ -59,7 +41,7 @@ impl World {
     }
 
     pub(super) fn end_process_fault(&mut self, fault: &Fault) {
-        let at = fault.follower;
+        let at = fault.member;
         if fault.kind == FaultKind::Unresponsive {
             self.resume_follower(at);
             return self.unmark_faulty(at);
@@ -72,7 +54,7 @@ impl World {
         self.start_follower(at);
         self.unmark_faulty(at);
         let follower = &mut self.followers[at];
-        (follower.dead_since_us, follower.restarted_us) = (None, follower.healthy_since_us);
+        (follower.dead_since_us, follower.restarted_us) = (None, self.own_faults[at].healthy_since_us);
     }
 
     /// Plans that a follower is off in its maintenance window, which the cluster has just accepted.
@@ -91,7 +73,7 @@ impl World {
         self.mark_faulty(at);
         self.kill_follower(at, false);
         self.followers[at].dead_since_us = Some(self.now_us);
-        let fault = Fault { follower: at, ..self.draw_fault(FaultKind::Restart, self.now_us) };
+        let fault = Fault { member: at, ..self.draw_fault(FaultKind::Restart, self.now_us) };
         self.schedule(until_us, Event::End(Box::new(fault)));
     }
 }

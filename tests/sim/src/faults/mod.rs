@@ -5,6 +5,7 @@ mod followers;
 mod scripts;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use kernel::base::random::Random;
 use kernel::checks::CheckMode;
@@ -62,7 +63,7 @@ pub enum FaultKind {
     Outage,
     /// A super's address drops the packets of all followers, while the other supers reach it.
     DroppedPackets,
-    /// A follower's service has a [`ServiceFault`].
+    /// A member's service has a [`ServiceFault`].
     BrokenService,
     /// All services give wrong replies.
     BrokenOrigin,
@@ -82,6 +83,8 @@ pub enum FaultKind {
     NewKey,
     /// The leader forges a claim, and a thief uses a former key.
     Theft,
+    /// A row leaves the list, and returns.
+    DroppedRow,
 }
 
 impl FaultKind {
@@ -140,11 +143,12 @@ impl FaultKind {
             Self::Stop => "stops of followers",
             Self::NewKey => "requests for new keys",
             Self::Theft => "thefts",
+            Self::DroppedRow => "dropped rows",
         }
     }
 
-    /// Whether this kind affects only followers.
-    const fn affects_followers(self) -> bool {
+    /// Whether this kind affects only one member.
+    const fn affects_one_member(self) -> bool {
         matches!(
             self,
             Self::Death
@@ -157,6 +161,7 @@ impl FaultKind {
                 | Self::Stop
                 | Self::NewKey
                 | Self::Theft
+                | Self::DroppedRow
         )
     }
 }
@@ -167,7 +172,7 @@ pub(crate) struct Fault {
     kind: FaultKind,
     length_us: Micros,
     super_id: Id,
-    follower: usize,
+    member: usize,
     /// Selects one of two variants of the kind, for example whether a path is cut in both directions.
     flag: bool,
     /// How a service breaks; `None` if that is drawn when the fault begins.
@@ -181,6 +186,8 @@ pub(crate) struct Fault {
 pub(crate) struct Plan {
     pub(crate) supers: u8,
     pub(crate) followers: usize,
+    /// Number of listed members.
+    pub(crate) listed: usize,
     /// Most followers of one super.
     pub(crate) max_followers: usize,
     pub(crate) interval_us: Micros,
@@ -236,6 +243,7 @@ impl Plan {
                 use FaultKind::{BrokenOrigin, Clock, Kill, Maintenance, NoRoute, Pause, Restart, Swap, WrongCheck};
                 kinds.retain(|kind| matches!(kind, Kill | Pause | Restart | Maintenance | Swap));
                 kinds.extend([FaultKind::BrokenService, random.one_of(&[BrokenOrigin, WrongCheck, NoRoute, Clock])]);
+                kinds.extend((options.listed > 0).then_some(FaultKind::DroppedRow));
                 (supers, gap_us, default_length_us) = (3, 5 * interval_us, 300 * S);
             }
             Scenario::Keys => {
@@ -260,7 +268,7 @@ impl Plan {
                 (default_length_us, recovery_rounds) = (script.end_us(), 25);
             }
         }
-        let settings = Settings {
+        let mut settings = Settings {
             interval_ms: interval_us / MS,
             require_declared_port: 0,
             // Many followers die, and the oracle expects that each of them is suspended. So the guardrail must not
@@ -282,10 +290,17 @@ impl Plan {
             },
             ..Settings::default()
         };
+        let is_new_list = options.scenario == Scenario::Scripted(Script::NewList);
+        if is_new_list {
+            // This script shows that dead rows leave the usual guardrail to the others.
+            let usual = Settings::default();
+            (settings.moves_bp, settings.moves_rounds) = (usual.moves_bp, usual.moves_rounds);
+        }
         let length_us = if options.length_us > 0 { options.length_us } else { default_length_us };
         Self {
             supers,
             followers,
+            listed: if is_new_list && options.listed == 0 { scripts::ROWS } else { options.listed },
             max_followers: if options.scenario == Scenario::Scripted(Script::FullSupers) {
                 followers.div_ceil(usize::from(supers).min(2))
             } else {
@@ -305,6 +320,16 @@ impl Plan {
             length_us: random.one_of(&[1, 3, 6, 15]) * interval_us,
         }
     }
+
+    /// The members that a kind of fault can hit.
+    fn victims(&self, kind: FaultKind) -> Range<usize> {
+        let members = self.followers + self.listed;
+        match kind {
+            FaultKind::BrokenService => 0..members,
+            FaultKind::DroppedRow => self.followers..members,
+            _ => 0..self.followers,
+        }
+    }
 }
 
 impl World {
@@ -317,6 +342,7 @@ impl World {
             let at_us = self.random.between(10, 60) * self.interval_us;
             self.schedule(at_us.min(self.plan.faults_end_us), Event::ClocksCorrected);
         }
+        self.break_dead_rows();
         if let Scenario::Scripted(script) = self.options.scenario {
             self.schedule_script(script);
         }
@@ -324,6 +350,22 @@ impl World {
             let at_us = 12 * self.interval_us + self.random.duration_around(self.plan.gap_us * 4);
             self.next_fault(kind, at_us);
         }
+    }
+
+    /// Every fourth row is broken from the first day, and is repaired when the faults stop.
+    fn break_dead_rows(&mut self) {
+        for at in (self.followers.len()..self.member_count()).skip(3).step_by(4) {
+            let how = self.random.one_of(&[ServiceFault::Hangs, ServiceFault::RepliesWrongly, ServiceFault::Refuses]);
+            self.break_service(at, how);
+            let repair = Fault { member: at, ..self.draw_fault(FaultKind::BrokenService, 0) };
+            self.schedule(self.plan.faults_end_us, Event::End(Box::new(repair)));
+        }
+    }
+
+    fn break_service(&mut self, at: usize, how: ServiceFault) {
+        self.mark_faulty(at);
+        self.log_event(|world| format!("the service of {}: {how:?}", world.name_of(at)));
+        self.services.broken.entry(at).or_default().push((self.now_us, how));
     }
 
     fn next_fault(&mut self, kind: FaultKind, at_us: Micros) {
@@ -357,25 +399,27 @@ impl World {
             cuts.insert((id, other));
         }
         length_us = length_us.min(self.plan.faults_end_us.saturating_sub(at_us)).max(MS);
-        let at = self.random.below(self.followers.len() as u64) as usize;
-        Fault { kind, length_us, super_id: id, follower: at, flag: self.random.coin(), service_fault: None, cuts }
+        let victims = self.plan.victims(kind);
+        let at = victims.start + self.random.below(victims.len() as u64) as usize;
+        Fault { kind, length_us, super_id: id, member: at, flag: self.random.coin(), service_fault: None, cuts }
     }
 
     /// Begins a fault, and schedules its end and the next fault of the same kind.
     pub(crate) fn begin_fault(&mut self, fault: Fault) {
-        let Fault { kind, length_us, super_id: id, follower: at, flag, .. } = fault;
+        let Fault { kind, length_us, super_id: id, member: at, flag, .. } = fault;
         // Each kind of super fault is less frequent if a run has more kinds, so that supers do not fail all the time.
         let kinds =
-            self.plan.kinds.iter().filter(|other| other.affects_followers() == kind.affects_followers()).count() as u64;
-        let gap_us = self.plan.gap_us * if kind.affects_followers() { 1 } else { 2 + kinds };
+            self.plan.kinds.iter().filter(|other| other.affects_one_member() == kind.affects_one_member()).count()
+                as u64;
+        let gap_us = self.plan.gap_us * if kind.affects_one_member() { 1 } else { 2 + kinds };
         // No round is settled during an outage, so frequent ones would leave little to check.
         let gap_us = if kind == FaultKind::Outage { gap_us.max(10 * self.plan.length_us) } else { gap_us };
         let next_us = self.now_us + self.random.duration_around(gap_us);
         self.next_fault(kind, next_us);
         let name = kind.name();
         self.count(name);
-        self.log_event(|_| format!("{name}: super {id}, follower {at}, {} ms, {flag}", length_us / MS));
-        if !kind.affects_followers() {
+        self.log_event(|_| format!("{name}: super {id}, member {at}, {} ms, {flag}", length_us / MS));
+        if !kind.affects_one_member() {
             self.record_super_fault(kind);
         }
         match kind {
@@ -403,11 +447,10 @@ impl World {
             }
             FaultKind::DroppedPackets => self.drop_packets(id, true),
             FaultKind::BrokenService => {
-                self.mark_faulty(at);
                 let how = fault.service_fault.unwrap_or_else(|| self.random.one_of(&ServiceFault::ALL));
-                self.log_event(|_| format!("the service of follower {at}: {how:?}"));
-                self.services.broken.entry(at).or_default().push((self.now_us, how));
+                self.break_service(at, how);
             }
+            FaultKind::DroppedRow => self.rows[at - self.followers.len()].drops += 1,
             FaultKind::BrokenOrigin => self.services.origin += 1,
             FaultKind::StoppedOrigin => self.services.origin_stop = self.now_us..self.now_us + length_us,
             FaultKind::SlowUplink => {
@@ -449,14 +492,14 @@ impl World {
         if self.supers.iter().all(|sup| matches!(sup.process_state, ProcessState::Down { .. })) {
             self.oracle.pool.note_outage(self.now_us);
         }
-        self.oracle.active_faults += u32::from(!kind.affects_followers());
+        self.oracle.active_faults += u32::from(!kind.affects_one_member());
         self.schedule(self.now_us + length_us, Event::End(Box::new(fault)));
     }
 
     pub(crate) fn end_fault(&mut self, fault: Fault) {
-        let Fault { kind, super_id: id, follower: at, flag, .. } = fault;
+        let Fault { kind, super_id: id, member: at, flag, .. } = fault;
         let name = kind.name();
-        self.log_event(|_| format!("{name} end: super {id}, follower {at}"));
+        self.log_event(|_| format!("{name} end: super {id}, member {at}"));
         match kind {
             FaultKind::Kill | FaultKind::Power => self.restart(id),
             // The process itself continues at the time that `begin_fault` has set.
@@ -482,6 +525,7 @@ impl World {
                 self.services.broken.entry(at).or_default().pop();
                 self.unmark_faulty(at);
             }
+            FaultKind::DroppedRow => self.rows[at - self.followers.len()].drops -= 1,
             FaultKind::BrokenOrigin => self.services.origin -= 1,
             // A proposal can be lost, so the operator repeats it until the right check decides.
             FaultKind::WrongCheck if !self.activate_check(RIGHT_CHECK) => {
@@ -507,13 +551,13 @@ impl World {
                 self.unmark_faulty(at);
             }
         }
-        if !kind.affects_followers() {
+        if !kind.affects_one_member() {
             self.oracle.active_faults -= 1;
             self.record_super_fault(kind);
         }
     }
 
-    /// Records that a fault began or ended that is not a follower's own.
+    /// Records that a fault began or ended that is not a member's own.
     fn record_super_fault(&mut self, kind: FaultKind) {
         self.oracle.record_fault(self.now_us);
         if kind != FaultKind::NoRoute {

@@ -12,6 +12,8 @@ use crate::{MS, Micros, S};
 
 pub(super) const SUPERS: u8 = 3;
 pub(super) const FOLLOWERS: usize = 8;
+/// The length of a new list. Its dead rows are as many as the guardrail lets a policy suspend.
+pub(super) const ROWS: usize = 24;
 /// The oracle expects nothing of a follower in its first rounds, so faults begin later.
 const FIRST_FAULT_US: Micros = 12 * S;
 
@@ -40,13 +42,15 @@ pub enum Script {
     SkewedClock,
     /// A follower misses a ping and recovers. In the next round, the supers lose their network.
     CutSuper,
+    /// A quarter of a new list is dead. Another listed service breaks, and a third row is dropped and returns.
+    NewList,
 }
 
 impl Script {
     /// Time when its last fault has ended.
     pub(super) const fn end_us(self) -> Micros {
         match self {
-            Self::BlindSupers | Self::StoppingOrigin | Self::FullSupers => 40 * S,
+            Self::BlindSupers | Self::StoppingOrigin | Self::FullSupers | Self::NewList => 40 * S,
             Self::TwoFamilies => 45 * S,
             Self::LoneFault | Self::ShortOutages | Self::SlowUplink | Self::SkewedClock => 40 * S,
             Self::Goodbyes | Self::CutSuper => 56 * S,
@@ -61,12 +65,13 @@ impl World {
         };
         let (supers, followers) = (self.plan.supers, self.plan.followers);
         let start_us = FIRST_FAULT_US + self.random.below(S);
-        let (first_super, first_follower) = (self.random.below(supers.into()) as Id, self.random.index(followers));
+        let (plan, members) = (&self.plan, self.member_count());
+        let (first_super, first_member) = (self.random.below(supers.into()) as Id, self.random.index(members));
         let fault = |kind, nth: u8, length_us| Fault {
             kind,
             length_us,
             super_id: (first_super + nth) % supers,
-            follower: (first_follower + usize::from(nth)) % followers,
+            member: plan.victims(kind).cycle().nth(first_member + usize::from(nth)).expect("it has a victim"),
             flag: false,
             service_fault: None,
             cuts: BTreeSet::new(),
@@ -129,6 +134,16 @@ impl World {
             Script::SkewedClock => {
                 self.services.reports_offsets = true;
                 faults.push((0, Fault { flag: random.coin(), ..fault(FaultKind::SkewedClock, 0, 15 * S) }));
+            }
+            Script::NewList => {
+                let service_fault = Some(ServiceFault::ALL[self.seed as usize % ServiceFault::ALL.len()]);
+                let broken = Fault { member: followers, service_fault, ..fault(BrokenService, 0, 14 * S) };
+                faults.push((random.between(2 * S, 8 * S), broken));
+                let dropped = fault(FaultKind::DroppedRow, 0, random.between(S, 8 * S));
+                faults.push((
+                    random.between(2 * S, 16 * S),
+                    Fault { member: (followers + 1).min(members - 1), ..dropped },
+                ));
             }
             Script::CutSuper => {
                 for nth in 0..4 {

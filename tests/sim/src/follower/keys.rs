@@ -40,14 +40,17 @@ fn successor(key: &NodeKey) -> NodeKey {
 }
 
 impl World {
-    /// Signs a request about a follower with its next sequence, and reads it as a super does.
-    pub(super) fn sign(&mut self, at: usize, payload_type: &str, signers: &[NodeKey], mut fields: Value) -> Command {
+    /// Signs a request about a member with its next sequence, and reads it as a super does.
+    pub(crate) fn sign(&mut self, at: usize, payload_type: &str, signers: &[NodeKey], mut fields: Value) -> Command {
         let (cluster, expires_ms) = (self.oracle.state.meta.cluster.clone(), self.true_ms() + EXPIRY_MS);
-        let follower = &mut self.followers[at];
-        follower.owner.sequence += 1;
+        let sequence = match at.checked_sub(self.followers.len()) {
+            Some(nth) => &mut self.rows[nth].sequence,
+            None => &mut self.followers[at].owner.sequence,
+        };
+        *sequence += 1;
+        fields["sequence"] = (*sequence).into();
         fields["cluster"] = cluster.to_string().into();
-        fields["node"] = follower.node.to_string().into();
-        fields["sequence"] = follower.owner.sequence.into();
+        fields["node"] = self.node_of(at).to_string().into();
         fields["expires_ms"] = expires_ms.into();
         let payload = fields.to_string().into_bytes();
         let signatures = signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect();

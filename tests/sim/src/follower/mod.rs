@@ -73,10 +73,6 @@ pub(crate) struct Follower {
     process: Option<Process>,
     owner: Owner,
     pub(crate) health: Health,
-    /// Time since which neither the follower nor its paths have a fault; `None` during a fault.
-    pub(crate) healthy_since_us: Option<Micros>,
-    /// Number of current faults of the follower and its paths.
-    pub(crate) fault_count: u32,
     /// Time of death, if the follower is dead.
     pub(crate) dead_since_us: Option<Micros>,
     /// Time of its restart, if it has had no fault since.
@@ -171,7 +167,7 @@ impl World {
             let late =
                 at >= 8 && !matches!(self.options.scenario, Scenario::Scripted(_)) && self.random.chance_bp(2_000);
             let begin_us = if late { self.random.below(self.plan.faults_end_us / 2) } else { self.random.below(3 * S) };
-            self.oracle.followers.insert(key.id(), at);
+            self.oracle.members.insert(key.id(), at);
             self.followers.push(Follower {
                 node: key.id(),
                 keys: Keys::of(&key),
@@ -185,8 +181,6 @@ impl World {
                 process: None,
                 owner: Owner::default(),
                 health: Health::Dead,
-                healthy_since_us: None,
-                fault_count: 1,
                 dead_since_us: None,
                 restarted_us: None,
                 goodbye: None,

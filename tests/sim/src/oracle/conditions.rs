@@ -3,7 +3,7 @@
 //! - A member is up only in rounds in which it served.
 //! - Working supers do not show a dead or broken member as unobserved for long.
 //! - A healthy member is not down without an excuse beside it.
-//! - The network's counts are the sum over the members that have served lately.
+//! - The network's counts are the sum over the members that have served lately, without dropped rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ const LATELY_MS: u64 = 24 * 3_600_000;
 pub(super) struct ConditionHistory {
     /// When the last round was settled in which a member served, in the cluster's time.
     served_ms: BTreeMap<MemberNumber, u64>,
-    /// For each follower, the number of rounds in a row in which its fault was shown as unobserved.
+    /// For each member, the number of rounds in a row in which its fault was shown as unobserved.
     unobserved_rounds: BTreeMap<usize, u32>,
 }
 
@@ -40,22 +40,23 @@ impl World {
         let others: BTreeMap<MemberNumber, RoundFacts> = recorded.others.iter().copied().collect();
         let queued: BTreeSet<MemberNumber> = record.members.iter().copied().collect();
         let mut network = ConditionCounts::default();
-        for at in 0..self.followers.len() {
-            let Some(member) = self.oracle.state.members.get(&self.followers[at].node) else { continue };
+        for at in 0..self.member_count() {
+            let Some(member) = self.oracle.state.members.get(&self.node_of(at)) else { continue };
             let number = member.profile.number;
             let out = RoundFacts { condition: Condition::Out, ..RoundFacts::default() };
             let usual = if queued.contains(&number) { RoundFacts::SERVED } else { out };
             let RoundFacts { condition, excuse, .. } = others.get(&number).copied().unwrap_or(usual);
 
-            let is_dead =
-                self.followers[at].dead_since_us.is_some_and(|dead_us| dead_us + self.interval_us < opened_us);
+            let is_dead = self.is_dead(at, opened_us);
             let is_broken = self
                 .services
                 .fault_of(at)
                 .is_some_and(|(since_us, fault)| since_us < opened_us && fault.shows_in(round));
             let lacks_pass = self.options.scenario.has_services()
-                && !exchanges.iter().any(|exchange| exchange.follower == at && exchange.has_passed());
+                && !exchanges.iter().any(|exchange| exchange.member == at && exchange.has_passed());
             let is_healthy = self.is_healthy(at, opened_us) && !self.options.scenario.has_bad_paths();
+            // A member whose row was dropped during this round has still served in it.
+            let belongs = !self.is_dropped(at) || condition == Condition::Up;
 
             let history = &mut self.oracle.conditions;
             let is_hidden = is_undisturbed && (is_dead || is_broken) && condition == Condition::Unobserved;
@@ -73,12 +74,13 @@ impl World {
             if condition == Condition::Up {
                 history.served_ms.insert(number, record.now_ms);
             }
-            if history.served_ms.get(&number).is_some_and(|at_ms| record.now_ms.saturating_sub(*at_ms) < LATELY_MS) {
+            let served_ms = history.served_ms.get(&number);
+            if belongs && served_ms.is_some_and(|at_ms| record.now_ms.saturating_sub(*at_ms) < LATELY_MS) {
                 network.add(condition, 1);
             }
             if let Some(problem) = problem {
-                self.oracle
-                    .report_violation(format!("follower {at} {problem}, but is shown as {condition} in round {round}"));
+                let name = self.name_of(at);
+                self.oracle.report_violation(format!("{name} {problem}, but is shown as {condition} in round {round}"));
             }
         }
         if network != recorded.network {

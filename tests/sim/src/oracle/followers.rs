@@ -20,10 +20,16 @@ const RESTART_US: Micros = 2 * S;
 const FAILURE_NOTICED: u64 = 4;
 
 impl World {
-    /// Whether a follower had recovered from all its faults at this time, and has had none since.
+    /// Whether a member had recovered from all its faults at this time, and has had none since.
     pub(crate) fn is_healthy(&self, at: usize, at_us: Micros) -> bool {
-        let since_us = self.followers[at].healthy_since_us;
+        let since_us = self.own_faults[at].healthy_since_us;
         since_us.is_some_and(|since_us| since_us + FOLLOWER_RECOVERY * self.interval_us < at_us)
+    }
+
+    /// Whether a member's follower had been dead for a whole interval at this time.
+    pub(super) fn is_dead(&self, at: usize, at_us: Micros) -> bool {
+        let dead_us = self.followers.get(at).and_then(|follower| follower.dead_since_us);
+        dead_us.is_some_and(|dead_us| dead_us + self.interval_us < at_us)
     }
 
     /// Records the goodbyes and maintenance windows that the cluster has accepted.
@@ -37,14 +43,14 @@ impl World {
         if let Command::Leave(leave) = command
             && let Some(member) = self.oracle.state.members.get(&leave.node)
             && member.hot.queue_state == QueueState::Leaving
-            && let Some(goodbye @ Goodbye::Sent) = &mut self.followers[self.oracle.followers[&leave.node]].goodbye
+            && let Some(goodbye @ Goodbye::Sent) = &mut self.followers[self.oracle.members[&leave.node]].goodbye
         {
             *goodbye = Goodbye::Binding;
             self.count("goodbyes accepted");
         }
         for event in &outcome.events {
             if let ClusterEvent::Owner { node, change: OwnerChange::MaintenanceDeclared(window), .. } = event {
-                self.plan_maintenance(self.oracle.followers[node], *window);
+                self.plan_maintenance(self.oracle.members[node], *window);
             }
         }
     }
@@ -54,9 +60,16 @@ impl World {
         if row.presence != Presence::Down || !row.trusted {
             return;
         }
-        let (follower, round) = (&self.followers[at], record.round);
+        let round = record.round;
         let hot = &self.oracle.state.members[&row.node].hot;
         let has_strike = hot.strikes > row.strikes;
+        let Some(follower) = self.followers.get(at) else {
+            if has_strike && self.is_dropped(at) {
+                self.oracle
+                    .report_violation(format!("listed member {at} was dropped, and got a strike in round {round}"));
+            }
+            return;
+        };
         // A member that is leaving gets no strike, but the guard would count it as down. Only a goodbye that was
         // committed after the merge cannot be in the report, and then the facts must name it.
         let is_late_and_named =
@@ -75,7 +88,7 @@ impl World {
             self.oracle.report_violation(violation);
         }
         // A follower that was only paused has kept its streams, so it needs no time to recover.
-        let has_resumed = follower.healthy_since_us.is_some_and(|since_us| since_us < opened_us);
+        let has_resumed = self.own_faults[at].healthy_since_us.is_some_and(|since_us| since_us < opened_us);
         if self.options.scenario == Scenario::Scripted(Script::CutSuper) && has_resumed && has_strike {
             self.oracle.report_violation(format!("follower {at} had resumed, and got a strike in round {round}"));
         }
@@ -94,18 +107,19 @@ impl World {
 
     /// Checks that an answer ends a suspension, as the ban policy decides. A member that has left is not judged.
     pub(super) fn check_suspension(&mut self, at: usize, row: &MemberInRound, record: &RoundRecord) {
-        let has_left = self.oracle.state.members[&row.node].hot.queue_state.is_out();
+        let hot = &self.oracle.state.members[&row.node].hot;
+        let (has_left, is_paid) = (hot.queue_state.is_out(), hot.standing.is_paid());
         if row.presence != Presence::Up || row.standing != Standing::Suspended || has_left {
             return;
         }
         self.count(if row.trusted { "suspended and up" } else { "suspended and up in a suspect round" });
-        if row.points == 0 {
-            let round = record.round;
-            self.oracle.report_violation(format!("follower {at} answered in round {round}, but stays suspended"));
+        if !is_paid || row.earns && row.points == 0 {
+            let (name, round) = (self.name_of(at), record.round);
+            self.oracle.report_violation(format!("{name} answered in round {round}, but stays suspended"));
         }
     }
 
-    /// Checks that each healthy follower is in the queue, unless it was banned a short time ago. It cannot be paid
+    /// Checks that each healthy member is in the queue, unless it was banned a short time ago. It cannot be paid
     /// otherwise.
     pub(super) fn check_queue(&mut self, record: &RoundRecord, opened_us: Micros, is_undisturbed: bool) {
         let (state, round) = (&self.oracle.state, record.round);
@@ -113,18 +127,20 @@ impl World {
             state.members.get(node).is_some_and(|member| member.ban(round).is_some_and(|ban| ban.until >= round))
         };
         let mut missing = None;
-        for (at, follower) in self.followers.iter().enumerate() {
-            if is_banned(&follower.node) {
+        for at in 0..self.member_count() {
+            let node = self.node_of(at);
+            if is_banned(&node) {
                 self.oracle.banned.insert(at, round);
             }
             let may_be_out = self.oracle.banned.get(&at).is_some_and(|last| round.since(*last) <= FOLLOWER_RECOVERY);
             let is_expected = is_undisturbed && !may_be_out && self.is_healthy(at, opened_us);
-            if is_expected && !self.oracle.queued.contains_key(&follower.node) {
+            if is_expected && !self.oracle.queued.contains_key(&node) {
                 missing = Some(at);
             }
         }
         if let Some(at) = missing {
-            self.oracle.report_violation(format!("follower {at} is healthy, but not in the queue after round {round}"));
+            let name = self.name_of(at);
+            self.oracle.report_violation(format!("{name} is healthy, but not in the queue after round {round}"));
         }
     }
 }

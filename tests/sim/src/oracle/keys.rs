@@ -11,14 +11,14 @@ impl World {
     /// standing, strikes and points with those of the old one.
     pub(super) fn follow_new_keys(&mut self, outcome: &Outcome, before: &mut MembersBefore) {
         for (old, new) in outcome.replaced_keys() {
-            let (at, oracle) = (self.oracle.followers[&old], &mut self.oracle);
+            let (at, oracle) = (self.oracle.members[&old], &mut self.oracle);
             let number = oracle.state.members[&new].profile.number;
             let Some((node, standing, _)) = before.get_mut(&number).filter(|(node, ..)| *node == old) else {
                 return oracle.report_violation(format!("follower {at} has another number under its new key"));
             };
             *node = new;
             let was_excluded = standing.is_excluded();
-            oracle.followers.insert(new, at);
+            oracle.members.insert(new, at);
             oracle.former_keys.push(old);
             let since = oracle.queued.remove(&old);
             oracle.queued.extend(since.map(|since| (new, since)));

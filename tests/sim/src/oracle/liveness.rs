@@ -7,6 +7,7 @@ use crate::world::World;
 
 impl World {
     /// Checks that rounds continue, replicas have caught up, live followers are paid and know it, and dead ones are excluded.
+    /// All listed members are back on the list, up, and in a standing that is paid.
     pub(crate) fn check_recovery(&mut self) {
         let interval_us = self.interval_us;
         let since_us = self.now_us - 20 * interval_us;
@@ -55,6 +56,13 @@ impl World {
                 return self
                     .oracle
                     .report_violation(format!("after the faults, follower {at} (dead: {is_dead}) is {hot:?}"));
+            }
+        }
+        for at in self.followers.len()..self.member_count() {
+            let member = self.oracle.state.members.get(&self.node_of(at));
+            let seen = member.map(|member| (member.hot.presence, member.hot.standing));
+            if !seen.is_some_and(|(presence, standing)| presence == Presence::Up && standing.is_paid()) {
+                return self.oracle.report_violation(format!("after the faults, listed member {at} is {seen:?}"));
             }
         }
     }

@@ -9,6 +9,7 @@ mod claims;
 mod conditions;
 mod followers;
 mod keys;
+mod list;
 mod liveness;
 mod payouts;
 mod pool;
@@ -65,7 +66,9 @@ pub struct Oracle {
     /// Followers that have not been up with their new key yet, and the round that replaced the old one. Their grace
     /// period delays a suspension.
     awaited: BTreeMap<usize, RoundId>,
-    pub(crate) followers: BTreeMap<NodeId, usize>,
+    /// The numbers of followers and listed members in the simulation.
+    pub(crate) members: BTreeMap<NodeId, usize>,
+    list: list::ListHistory,
     former_keys: Vec<NodeId>,
     ledger: Ledger,
     payouts: payouts::Payouts,

@@ -5,6 +5,7 @@
 //! - A service that does not reply never stays while another one replies.
 //! - While the origin is stopped, the mirrors that kept up stay listed.
 //! - A member that works is listed as current. It has to wait only after failures that the others did not share.
+//! - A name is listed with the address at which it passed, and a dropped row is not listed.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use kernel::checks::service::Host;
 use kernel::round::{OpenRound, Presence};
 use kernel::{Digest, FeatureLevel, RoundId, RoundRecord, Settle};
 
+use crate::list::address_of;
 use crate::raft::Id;
 use crate::world::World;
 use crate::{MS, Micros};
@@ -31,7 +33,7 @@ pub(crate) struct Exchange {
     pub(crate) open: OpenRound,
     pub(crate) policy: Digest,
     pub(crate) by: Id,
-    pub(crate) follower: usize,
+    pub(crate) member: usize,
     pub(crate) host: Host,
     pub(crate) result: CheckResult,
     /// Whether the super was paused meanwhile, so that a failure proves nothing.
@@ -57,7 +59,7 @@ impl Exchange {
 pub(crate) struct PoolHistory {
     /// The exchanges of the rounds that are not settled.
     exchanges: Vec<Exchange>,
-    /// The last round in which a follower's service passed at an address.
+    /// The last round in which a member's service passed at an address.
     passed: BTreeMap<(usize, Host), RoundId>,
     records: BTreeMap<usize, ServiceRecord>,
     /// When all supers were last down together.
@@ -93,6 +95,10 @@ impl PoolHistory {
         self.exchanges.push(exchange);
     }
 
+    pub(super) fn has_ever_passed(&self, at: usize) -> bool {
+        self.passed.keys().any(|(member, _)| *member == at)
+    }
+
     pub(crate) const fn note_outage(&mut self, now_us: Micros) {
         self.outage_us = now_us;
     }
@@ -100,7 +106,7 @@ impl PoolHistory {
 
 /// Whether a super that failed a service also failed more than two thirds of the others in the same way.
 fn is_shared(failed: &Exchange, exchanges: &[Exchange]) -> bool {
-    let others = || exchanges.iter().filter(|other| other.by == failed.by && other.follower != failed.follower);
+    let others = || exchanges.iter().filter(|other| other.by == failed.by && other.member != failed.member);
     let symptom = |exchange: &Exchange| (exchange.result.verdict.reason, exchange.result.verdict.value.signum());
     let alike = others().filter(|other| other.has_failed() && symptom(other) == symptom(failed));
     3 * alike.filter(|other| !other.was_paused).count() > 2 * others().count()
@@ -113,12 +119,12 @@ impl World {
         let round = round.round;
         let state = &self.oracle.state;
         let is_old = state.old_pool().is_some();
-        // For each listed follower, whether it is marked as old.
+        // For each member in the pool, whether it is marked as old.
         let listed: BTreeMap<usize, bool> =
-            state.pool().iter().map(|entry| (self.oracle.followers[entry.node], entry.is_old)).collect();
+            state.pool().iter().map(|entry| (self.oracle.members[entry.node], entry.is_old)).collect();
         let nobody_replied = !exchanges.iter().any(Exchange::has_reply);
         let has_reply =
-            exchanges.iter().any(|it| it.has_reply() && !it.was_paused && self.is_healthy(it.follower, opened_us));
+            exchanges.iter().any(|it| it.has_reply() && !it.was_paused && self.is_healthy(it.member, opened_us));
         let stop = &self.services.origin_stop;
         let is_origin_stopped = stop.contains(&opened_us) && stop.contains(&self.now_us);
         let outage_us = self.oracle.pool.outage_us;
@@ -130,10 +136,10 @@ impl World {
                 format!("after round {round}, the pool (old: {is_old}) contradicts its entries: {listed:?}");
             self.oracle.report_violation(violation);
         }
-        for at in 0..self.followers.len() {
-            let Some(member) = self.oracle.state.members.get(&self.followers[at].node) else { continue };
+        for at in 0..self.member_count() {
+            let Some(member) = self.oracle.state.members.get(&self.node_of(at)) else { continue };
             let (presence, is_paid) = (member.hot.presence, member.hot.standing.is_paid());
-            let own = || exchanges.iter().filter(|exchange| exchange.follower == at);
+            let own = || exchanges.iter().filter(|exchange| exchange.member == at);
             let failures = || own().filter(|exchange| exchange.has_failed());
             let has_passed = own().any(Exchange::has_passed);
             let has_failed = !has_passed && failures().next().is_some();
@@ -190,7 +196,8 @@ impl World {
                 None
             };
             if let Some(problem) = problem {
-                self.oracle.report_violation(format!("after round {round}, the service of follower {at} {problem}"));
+                let name = self.name_of(at);
+                self.oracle.report_violation(format!("after round {round}, the service of {name} {problem}"));
             }
             if is_due {
                 self.count("working and listed");
@@ -205,22 +212,33 @@ impl World {
         self.log_event(|_| format!("pool, with true for old entries: {listed:?}"));
     }
 
-    /// Checks that each listed endpoint has passed lately. Any command can change the pool, such as a join from another
-    /// address.
+    /// Checks that each listed endpoint has passed lately, and belongs there. Any command can change the pool, such as a
+    /// join from another address.
     pub(super) fn check_endpoints(&mut self) {
         let oracle = &self.oracle;
         let settled = oracle.state.meta.settled;
-        let stale = oracle.state.pool().into_iter().find_map(|entry| {
-            let passed = oracle.pool.passed.get(&(oracle.followers[entry.node], entry.endpoint.host.clone()));
+        let wrong = oracle.state.pool().into_iter().find_map(|entry| {
+            let at = oracle.members[entry.node];
+            let passed = oracle.pool.passed.get(&(at, entry.endpoint.host.clone()));
             let has_passed = passed.is_some_and(|round| entry.is_old || settled.since(*round) < LATELY_ROUNDS);
-            (!has_passed).then_some(entry.endpoint)
+            let problem = if !has_passed {
+                "without a recent pass"
+            } else if self.is_dropped(at) {
+                "although its row was dropped"
+            } else if self.is_row(at) && entry.address != Some(address_of(at).into()) {
+                "without the address at which it passed"
+            } else {
+                return None;
+            };
+            Some((entry.endpoint, problem))
         });
-        if let Some(endpoint) = stale {
-            self.oracle.report_violation(format!("after round {settled}, {endpoint} is listed without a recent pass"));
+        if let Some((endpoint, problem)) = wrong {
+            self.oracle.report_violation(format!("after round {settled}, {endpoint} is listed {problem}"));
         }
     }
 
-    /// Returns the exchanges that the leader knew for a settlement, and remembers their passes.
+    /// Returns the exchanges that the leader knew for a settlement, and remembers their passes. Those of rows that have
+    /// never passed are left out, so the oracle expects the same of all others as without such rows.
     pub(super) fn take_exchanges(&mut self, settle: &Settle) -> Vec<Exchange> {
         let policy = settle.report.checks.as_ref().and_then(|checks| checks.policy);
         let reporters: Vec<Id> = settle.partials.iter().map(|signed| self.by_key[&signed.signer]).collect();
@@ -230,13 +248,16 @@ impl World {
             (exchange.open.round, exchange.open.term, Some(exchange.policy)) == (settle.round, settle.term, policy)
                 && reporters.contains(&exchange.by)
         };
-        let known: Vec<Exchange> = ended.filter(is_known).collect();
+        let mut known: Vec<Exchange> = ended.filter(is_known).collect();
         for exchange in known.iter().filter(|exchange| exchange.has_passed()) {
-            history.passed.insert((exchange.follower, exchange.host.clone()), settle.round);
+            history.passed.insert((exchange.member, exchange.host.clone()), settle.round);
         }
+        known.retain(|exchange| !self.is_dead_row(exchange.member));
         for exchange in known.iter().filter(|exchange| !exchange.has_passed()) {
-            let Exchange { by, follower, result, .. } = exchange;
-            self.log_event(|_| format!("super {by} does not pass follower {follower}: {:?}", result.verdict));
+            let Exchange { by, member, result, .. } = exchange;
+            self.log_event(|world| {
+                format!("super {by} does not pass {}: {:?}", world.name_of(*member), result.verdict)
+            });
         }
         known
     }
@@ -245,7 +266,7 @@ impl World {
     pub(super) fn is_near_maintenance(&self, at: usize) -> bool {
         let (meta, margin_ms) = (&self.oracle.state.meta, 3 * self.interval_us / MS);
         let (true_ms, cluster_ms) = (self.true_ms(), meta.settled_ms);
-        self.followers[at].window.is_some_and(|window| {
+        self.followers.get(at).and_then(|follower| follower.window).is_some_and(|window| {
             window.start_ms < true_ms.max(cluster_ms) + margin_ms && true_ms.min(cluster_ms) < window.end_ms + margin_ms
         })
     }

@@ -1,4 +1,4 @@
-//! Checks each settlement against the true state of the followers.
+//! Checks each settlement against the true state of the members.
 
 use std::collections::BTreeMap;
 
@@ -76,6 +76,7 @@ impl World {
         self.check_invitation(command, &outcome);
         self.check_payouts(command, &outcome);
         self.record_promises(command, &outcome);
+        self.follow_list(LogIndex(index), command, &outcome);
         if let Command::Claim(claim) = command {
             self.oracle.check_claim(claim, &outcome.reply);
             self.count("claims committed");
@@ -147,7 +148,8 @@ impl World {
             let presence = Presence::from_code(record.presence[at]);
             let has_left_since_merge = self.oracle.goodbyes.get(&node).is_some_and(|at| *at > settle.state_index.0);
             let points = record.points[at];
-            let row = MemberInRound { node, standing, strikes, presence, points, trusted, has_left_since_merge };
+            let earns = self.earns_at(self.oracle.members[&node], settle.state_index);
+            let row = MemberInRound { node, standing, strikes, presence, points, earns, trusted, has_left_since_merge };
             self.check_member(&row, record, (opened_us, is_undisturbed));
         }
         let queue = self.oracle.state.queue.clone();
@@ -196,11 +198,11 @@ impl World {
         let hot = &self.oracle.state.members[&node].hot;
         let (standing, strikes, earned) = (hot.standing, hot.strikes, hot.earned);
         let hot_debug = (hot.last_pinged_by, hot.absence);
-        let at = self.oracle.followers[&node];
+        let at = self.oracle.members[&node];
         if let Some(excuse) = hot.last_seen.and_then(|seen| seen.facts.excuse) {
-            self.log_event(|_| format!("follower {at} has {excuse:?}"));
+            self.log_event(|world| format!("{} has {excuse:?}", world.name_of(at)));
         }
-        let name = format!("follower {at} ({})", node.short());
+        let name = format!("{} ({})", self.name_of(at), node.short());
         self.oracle.ledger.earn(node, row.points);
         if presence == Presence::Up && self.oracle.awaited.get(&at).is_some_and(|replaced| *replaced < round) {
             self.oracle.awaited.remove(&at);
@@ -210,7 +212,13 @@ impl World {
             self.oracle
                 .report_violation(format!("{name} is {standing:?} and {presence}, and was paid for round {round}"));
         }
-        if presence == Presence::Up && standing.is_paid() && row.points != POINTS {
+        if row.points != 0 && !row.earns {
+            self.oracle.report_violation(format!("{name} has no owner, and was paid for round {round}"));
+        }
+        if self.is_row(at) && presence == Presence::Up {
+            self.count(if row.earns { "listed, claimed and up" } else { "listed, unclaimed and up" });
+        }
+        if presence == Presence::Up && standing.is_paid() && row.earns && row.points != POINTS {
             self.oracle.report_violation(format!(
                 "{name} was up in round {round} and was paid {} points instead of {POINTS} (total earned: {earned})",
                 row.points
@@ -243,13 +251,10 @@ impl World {
         }
         self.check_strike(at, row, record, opened_us);
         self.check_suspension(at, row, record);
-        let (follower, is_healthy) = (&self.followers[at], self.is_healthy(at, opened_us));
-        if presence == Presence::Up
-            && follower.dead_since_us.is_some_and(|dead_us| dead_us + self.interval_us < opened_us)
-        {
+        if presence == Presence::Up && self.is_dead(at, opened_us) {
             self.oracle.report_violation(format!("{name} is dead, and was seen up in round {round}"));
         }
-        if is_healthy {
+        if self.is_healthy(at, opened_us) {
             match presence {
                 Presence::Down if trusted => {
                     let violation = format!(
@@ -265,7 +270,7 @@ impl World {
             let is_long_queued = self.oracle.queued.get(&node).is_some_and(|since| round.since(*since) >= 3);
             if is_undisturbed && is_long_queued && presence != Presence::Up {
                 self.oracle.report_violation(format!(
-                    "{name} is {presence} in round {round}, although all supers and the follower were healthy"
+                    "{name} is {presence} in round {round}, although all supers and the member were healthy"
                 ));
             }
             if is_undisturbed && is_long_queued {
@@ -332,6 +337,8 @@ pub(super) struct MemberInRound {
     pub(super) strikes: u16,
     pub(super) presence: Presence,
     pub(super) points: i64,
+    /// Whether it had a follower or an owner in the state from which the leader made the settlement.
+    pub(super) earns: bool,
     pub(super) trusted: bool,
     /// Whether its goodbye was committed after the state from which the leader made the settlement.
     pub(super) has_left_since_merge: bool,

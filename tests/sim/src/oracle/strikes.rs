@@ -1,5 +1,6 @@
 //! The promise to the operator: a broken service among healthy ones is struck in bounded time, even while one super is
-//! blind. Its suspension and its ban come at most two rounds later than those of a silent node.
+//! blind. Its suspension and its ban come at most two rounds later than those of a silent node. A listed member
+//! stays suspended instead of being banned. Rows that have never passed delay none of this.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,12 +35,12 @@ struct LoneService {
 }
 
 impl StrikeHistory {
-    /// Notes that a follower has two faults at once. The second one may delay its strikes.
+    /// Notes that a member has two faults at once. The second one may delay its strikes.
     pub(crate) fn note_second_fault(&mut self, at: usize) {
         self.lone.remove(&at);
     }
 
-    /// Whether a follower's service is broken, and has failed among healthy ones.
+    /// Whether a member's service is broken, and has failed among healthy ones.
     pub(super) fn is_lone(&self, at: usize) -> bool {
         self.lone.get(&at).is_some_and(|service| service.failed_rounds > 0)
     }
@@ -50,8 +51,8 @@ impl World {
         if record.guard_result.is_suspect() || !self.are_most_services_healthy(opened_us) {
             return self.oracle.strikes.lone.clear();
         }
-        for at in 0..self.followers.len() {
-            let own = || exchanges.iter().filter(|exchange| exchange.follower == at);
+        for at in 0..self.member_count() {
+            let own = || exchanges.iter().filter(|exchange| exchange.member == at);
             let passed_by: BTreeSet<Id> = own().filter(|it| it.has_passed()).map(|it| it.by).collect();
             if !passed_by.is_empty() && self.is_healthy(at, opened_us) {
                 self.oracle.strikes.lone.insert(at, LoneService { passed_by, failed_rounds: 0 });
@@ -79,7 +80,7 @@ impl World {
     }
 
     fn check_lone_failure(&mut self, at: usize, fault: ServiceFault, failed_rounds: u32, record: &RoundRecord) {
-        let hot = &self.oracle.state.members[&self.followers[at].node].hot;
+        let hot = &self.oracle.state.members[&self.node_of(at)].hot;
         let (presence, standing) = (hot.presence, hot.standing);
         let is_constant = fault != ServiceFault::Flaps;
         let free_rounds = if is_constant { FREE_ROUNDS } else { FREE_FLAPPING_ROUNDS };
@@ -87,18 +88,21 @@ impl World {
             return;
         }
         self.count("broken alone and struck");
+        let (name, is_row) = (self.name_of(at), self.is_row(at));
         // A ban takes the member out of the queue, which resets its presence.
         let problem = if presence != Presence::Down && standing != Standing::Banned {
             "got no strike"
         } else if is_constant && failed_rounds >= SUSPENDED_IN + FREE_ROUNDS && !standing.is_excluded() {
             "is not suspended"
-        } else if is_constant && failed_rounds >= BANNED_IN + FREE_ROUNDS && standing != Standing::Banned {
+        } else if is_row && standing == Standing::Banned {
+            "is banned, which ends its checks,"
+        } else if !is_row && is_constant && failed_rounds >= BANNED_IN + FREE_ROUNDS && standing != Standing::Banned {
             "is not banned"
         } else {
             return;
         };
         self.oracle.report_violation(format!(
-            "the service of follower {at} has failed alone in {failed_rounds} rounds ({fault:?}), and {problem} in round {}",
+            "the service of {name} has failed alone in {failed_rounds} rounds ({fault:?}), and {problem} in round {}",
             record.round
         ));
     }
@@ -108,11 +112,13 @@ impl World {
         let services = &self.services;
         let route_faults: usize = services.routes.values().map(Vec::len).sum();
         let blind_supers = (0..self.supers.len() as Id).filter(|id| services.is_blind(*id)).count();
-        let broken = (0..self.followers.len()).filter(|at| services.fault_of(*at).is_some()).count();
+        let (members, queue) = (0..self.member_count(), &self.oracle.state.queue);
+        let broken = members.filter(|at| services.fault_of(*at).is_some() && !self.is_dead_row(*at)).count();
+        let queued = queue.iter().filter(|node| !self.is_dead_row(self.oracle.members[*node])).count();
         self.oracle.active_faults as usize == route_faults
             && blind_supers <= 1
             && services.last_shared_fault_us + (COPY_ROUNDS + 1) * self.interval_us < opened_us
             && self.supers.iter().all(|sup| sup.clock_offset_ms == 0)
-            && (broken <= 1 || 4 * broken <= self.oracle.state.queue.len())
+            && (broken <= 1 || 4 * broken <= queued)
     }
 }

@@ -1,4 +1,4 @@
-//! A super's checks of the followers' services.
+//! A super's checks of the members' services.
 
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use kernel::round::OpenRound;
 use kernel::{NodeId, State};
 
 use crate::Micros;
+use crate::list::address_of;
 use crate::oracle::Exchange;
 use crate::raft::Id;
 use crate::world::World;
@@ -54,18 +55,19 @@ impl World {
             }
             for check in checks.walk.tick(now_us) {
                 let process = self.supers[usize::from(id)].process_ref().expect("it runs");
-                let Some((follower, _)) = process.attached.get(&check.node).copied() else {
-                    checks.walk.begin(check.position, None);
-                    continue;
-                };
-                if let Some(target) = checks.walk.begin(check.position, Some(self.source(follower, id).into())) {
+                let source = process.attached.get(&check.node).map(|(from, _)| self.source(*from, id).into());
+                if let Some(target) = checks.walk.begin(check.position, source) {
+                    let member = self.oracle.members[&check.node];
+                    if self.is_row(member) {
+                        checks.walk.note_address(check.position, address_of(member));
+                    }
                     let (host, plan) = (target.endpoint.host, checks.walk.plan());
-                    let result = self.check_service(id, follower, &host, plan, checks.open.round);
+                    let result = self.check_service(id, member, &host, plan, checks.open.round);
                     let exchange = Exchange {
                         open: checks.open,
                         policy: plan.policy,
                         by: id,
-                        follower,
+                        member,
                         host,
                         result,
                         was_paused: false,

@@ -14,6 +14,7 @@ const REAL: Options = Options {
     length_us: 0,
     closes_payouts: false,
     members: 0,
+    listed: 0,
     supers: 0,
     without: None,
 };
