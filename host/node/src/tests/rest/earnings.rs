@@ -2,6 +2,8 @@
 
 use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload, PayoutAddressPayload};
 use api::text::format_utc;
+use kernel::members::list::key_of;
+use kernel::members::list::rows::{InputRow, prepare};
 use kernel::{Command, FeatureLevel, Leave, Operation, RaiseLevel};
 use serde_json::{Value, json};
 use supernode::group::Disks;
@@ -164,6 +166,26 @@ async fn a_removed_node_stays_with_its_owner_and_earlier_data_has_a_note() {
     assert_eq!(json!([after["nodes"][0]["name"], after["nodes"][0]["former"]]), json!(["follower-1", true]));
     assert_eq!([&after["total"], &after["notes"]], [&before["total"], &before["notes"]]);
     assert!(after["notes"][0].as_str().unwrap().contains("no record of owners before 2"), "{after}");
+}
+
+#[tokio::test]
+async fn a_listed_member_has_earnings_from_its_claim_on() {
+    let mut rig = Rig::new().await;
+    rig.raise_level().await;
+    let rows = ["http://a.org", "http://b.org"].map(|url| InputRow { url: url.into(), ..InputRow::default() });
+    for part in rig.group.read(|state| state.plan_sync("mirrors", prepare(&rows)).unwrap().parts()) {
+        rig.decide(Operation::ChangeList(part.into())).await;
+    }
+    for round in 0..5 {
+        if round == 3 {
+            rig.decide(Operation::VerifyOwner { node: key_of("mirrors", "a.org"), owner: key(50).id() }).await;
+        }
+        rig.settle_at(&[], rig.group.now_ms()).await;
+    }
+    for (name, points) in [("a.org", 20), ("b.org", 0)] {
+        let answer = rig.read(&format!("/v1/earnings?keys={name}")).await;
+        assert_eq!(json!([answer["nodes"][0]["name"], answer["total"]["points"]]), json!([name, points]));
+    }
 }
 
 #[tokio::test]
