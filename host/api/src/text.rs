@@ -7,6 +7,12 @@ use kernel::RoundId;
 pub use kernel::base::format::format_utc;
 use kernel::policies::decide::Slot;
 
+/// A text as one argument of a command that people paste into a shell.
+pub fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c));
+    if is_plain { text.into() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
 /// The command that saves a failed policy call as a test case.
 pub fn capture_hint(slot: Slot, round: RoundId) -> String {
     format!("`pingward policy capture --slot {slot} --round {round}` saves the call as a test case")

@@ -1,6 +1,8 @@
 //! The policies that are part of the binary as component bytes: the defaults, the checks and the cookbook. They are
 //! admitted, staged and activated like any other policy; the node has no special knowledge of their decisions.
 
+use std::sync::OnceLock;
+
 use kernel::Digest;
 use kernel::policies::decide::Slot;
 
@@ -87,6 +89,14 @@ const REPLACED: [(&str, &str); 3] = [
 /// The components that `builtin:NAME` meant in earlier releases.
 pub fn earlier_versions(name: &str) -> Vec<Digest> {
     REPLACED.iter().filter(|(replaced, _)| *replaced == name).filter_map(|(_, digest)| digest.parse().ok()).collect()
+}
+
+/// Whether a component is the builtin policy of this name. The name alone would not do: a copy with other defaults can have the
+/// same one.
+pub fn is_builtin(name: &str, component: &Digest) -> bool {
+    static DIGESTS: [OnceLock<Digest>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
+    let found = ALL.iter().zip(&DIGESTS).find(|(builtin, _)| builtin.name == name);
+    found.is_some_and(|(builtin, digest)| digest.get_or_init(|| Digest::of(builtin.component)) == component)
 }
 
 /// Finds a builtin policy by its name.

@@ -29,6 +29,7 @@ use kernel::checks::CheckMode;
 use kernel::checks::service::text_with_address;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
+use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
 use kernel::replay::outlook::Outlook;
 use kernel::round::blame::ExcuseKind;
@@ -120,8 +121,8 @@ struct Background {
     is_outdated: bool,
     /// Whether a failed check makes the member down. That of a listed member always does.
     enforces_checks: bool,
-    /// Whether checks are on, and their slot has a component.
-    has_check: bool,
+    /// The active check; `None` if there is none, or if checks are off.
+    check: Option<PolicyRow>,
     /// Whether the member was listed in the explained round. A follower may have taken it over since.
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
@@ -192,7 +193,7 @@ pub fn explain(
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
         is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
         enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
-        has_check: state.check_mode() != CheckMode::Off && state.active(Slot::Check).is_some(),
+        check: state.active(Slot::Check).filter(|_| state.check_mode() != CheckMode::Off).map(|(_, row)| row.clone()),
         // A round whose settlement is deleted has neither facts nor sightings.
         was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
             Some(grounds) => grounds.facts & fact::LISTED != 0,

@@ -4,8 +4,6 @@ mod cookbook;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{LazyLock, OnceLock};
-
 use config::builtin;
 use kernel::Digest;
 
@@ -149,12 +147,9 @@ static STANDARD: [Docs; 8] = [
     },
 ];
 
-/// The documentation of a component; `None` unless it is built in. Its name alone would not do: a copy with other
-/// defaults can have the same one. The name only saves hashing the other builtins.
+/// The documentation of a component; `None` unless it is built in.
 pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
-    static DIGESTS: LazyLock<Vec<OnceLock<Digest>>> = LazyLock::new(|| vec![OnceLock::new(); builtin::ALL.len()]);
-    let (builtin, digest) = builtin::ALL.iter().zip(DIGESTS.iter()).find(|(builtin, _)| builtin.name == name)?;
-    if digest.get_or_init(|| Digest::of(builtin.component)) != component {
+    if !builtin::is_builtin(name, component) {
         return None;
     }
     STANDARD.iter().chain(&cookbook::ALL).find(|docs| docs.name == name)

@@ -66,7 +66,7 @@ pub struct MembersByActivity {
 impl MembersByActivity {
     /// Counts a member.
     pub fn add(&mut self, node: &NodeId, member: &Member, state: &State) {
-        if member.retirement().is_some() || member.is_dropped() || state.check_key(node).is_err() {
+        if !state.may_return(node, member) {
             return;
         }
         let condition = state.facts_of(member).condition;

@@ -47,7 +47,7 @@ impl Lists {
             } else {
                 list.members += 1;
                 list.up += u64::from(state.facts_of(member).condition == Condition::Up);
-                list.claimed += u64::from(!member.is_unclaimed());
+                list.claimed += u64::from(member.is_claimed());
             }
         }
         Self { lists: lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect() }

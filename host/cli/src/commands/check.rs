@@ -137,7 +137,7 @@ fn random_seed() -> Result<Seed, Failure> {
 fn with_tls(config: String, component: &Path, transport: Transport) -> String {
     let has_key = [HTTP_CHECK, TCP_CHECK].map(Path::new).contains(&component);
     match serde_json::from_str::<Map<String, Value>>(&config) {
-        Ok(mut keys) if has_key && matches!(transport, Transport::Https | Transport::Tls) => {
+        Ok(mut keys) if has_key && transport.has_tls() => {
             keys.entry("tls").or_insert(true.into());
             config::json::canonical(&Value::from(keys).to_string()).unwrap_or(config)
         }

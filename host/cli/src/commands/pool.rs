@@ -55,7 +55,7 @@ impl Pool {
         if let Some(Command::Watch(watch)) = self.command {
             return watch.run().await;
         }
-        let answer = self.source.api()?.get(&self.selection.route()).await.map_err(Selection::explain)?;
+        let answer = self.source.api()?.get(&self.selection.route()).await?;
         self.source.output().show(&answer, |pool| pool_text(pool, &self.selection))
     }
 }

@@ -42,9 +42,14 @@ pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failu
     })
 }
 
-/// The API's hints about tokens are for HTTP clients, and name no options.
-fn token_hint(problem: &Value) -> Option<String> {
+/// Replaces the hints of the API that are meant for authors of HTTP clients.
+fn own_hint(problem: &Value) -> Option<String> {
+    let is_unknown_field =
+        problem.get("detail").and_then(Value::as_str).is_some_and(|detail| detail.contains("unknown field `"));
     match Code::parse(problem.get("code")?.as_str()?)? {
+        code if code == Code::UnknownRoute || is_unknown_field => {
+            Some("the node may run an older release that lacks this; upgrade it, or check the URL of its API".into())
+        }
         Code::NoToken if problem.get("key_token").is_some() => Some(
             "a key reads about its own nodes: add a node's config with --config FILE, or put the output of \
              `pingward owner token KEY` into --token-file FILE; operators put their own token there"
@@ -75,7 +80,7 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
         Ok(body) => {
             let message = text(&body, "detail").or_else(|| text(&body, "title"));
             Err(Failure {
-                hint: token_hint(&body).or_else(|| text(&body, "hint")),
+                hint: own_hint(&body).or_else(|| text(&body, "hint")),
                 code: Some(text(&body, "code").unwrap_or_else(|| status.to_string())),
                 more: body.as_object().cloned().map(Box::new),
                 ..Failure::plain(message.unwrap_or_else(|| format!("rejected with status {status}")))

@@ -182,7 +182,10 @@ impl ConnectionOptions {
         let path = |file: Option<&Path>| file.map(|file| file.display().to_string());
         let (config, token_file) = (path(self.config_file()), path(self.token_file.as_deref()));
         let options = [("config", config), ("api", self.api.first().cloned()), ("token-file", token_file)];
-        options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", shell_word(&value?)))).collect()
+        options
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!(" --{name} {}", api::text::shell_word(&value?))))
+            .collect()
     }
 
     /// Sends a decision and prints its result.
@@ -196,11 +199,6 @@ impl ConnectionOptions {
         let answer = api.send(method, route, body).await?;
         self.output.show(&answer, |answer| sentences(&message(answer)))
     }
-}
-
-fn shell_word(text: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c));
-    if is_plain { text.into() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 fn load(file: &Path) -> Result<Config, Failure> {

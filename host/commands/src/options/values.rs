@@ -32,7 +32,7 @@ pub fn public_text(text: &str) -> Result<String, String> {
 
 /// Parses the name of a node, a cluster or a list.
 pub fn name(text: &str) -> Result<String, String> {
-    if kernel::is_name(text) { Ok(text.into()) } else { Err("use 1 to 32 characters of a-z, 0-9 and -".into()) }
+    if kernel::is_name(text) { Ok(text.into()) } else { Err(kernel::ParseIdError::Name.to_string()) }
 }
 
 /// Parses a whole public key.

@@ -178,8 +178,7 @@ impl Nodes {
 
     /// The options that select nodes, as parameters of a query.
     fn filters(&self) -> String {
-        let labels: Vec<String> = self.label.iter().map(ToString::to_string).collect();
-        let labels = (!labels.is_empty()).then(|| labels.join(";"));
+        let labels = LabelFilter::parameter(&self.label);
         let all = [
             ("standing", &self.standing),
             ("role", &self.role),

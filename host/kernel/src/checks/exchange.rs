@@ -48,6 +48,10 @@ impl Transport {
     pub const fn is_http(self) -> bool {
         matches!(self, Self::Http | Self::Https)
     }
+
+    pub const fn has_tls(self) -> bool {
+        matches!(self, Self::Https | Self::Tls)
+    }
 }
 
 /// One exchange that a component asks for. `wit/check/check.wit` describes the fields.

@@ -210,18 +210,19 @@ impl Endpoint {
 
     /// How a check with this transport reaches the endpoint. Its scheme decides only whether TLS is used.
     pub fn transport(&self, check: Transport) -> Transport {
-        let uses_tls = match self.service.scheme {
-            Some(Transport::Https | Transport::Tls) => true,
-            Some(Transport::Http | Transport::Tcp) => false,
-            Some(Transport::Udp) | None => return check,
-        };
-        match (check, uses_tls) {
+        let Some(scheme) = self.service.scheme.filter(|scheme| *scheme != Transport::Udp) else { return check };
+        match (check, scheme.has_tls()) {
             (Transport::Http | Transport::Https, true) => Transport::Https,
             (Transport::Http | Transport::Https, false) => Transport::Http,
             (Transport::Tcp | Transport::Tls, true) => Transport::Tls,
             (Transport::Tcp | Transport::Tls, false) => Transport::Tcp,
             (Transport::Udp, _) => Transport::Udp,
         }
+    }
+
+    /// Whether a check with this transport speaks the protocol of the endpoint's scheme.
+    pub fn fits(&self, check: Transport) -> bool {
+        self.service.scheme.is_none_or(|scheme| self.transport(check) == scheme)
     }
 
     /// The name of its scheme, if its port is the usual one of that.

@@ -69,7 +69,8 @@ impl State {
         for (at, (node, member)) in queued.enumerate() {
             let failure = failures.get(at).copied().flatten();
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let (mut patience_used, mut resolved) = (data.patience_used, data.resolved);
+            let mut patience_used = data.patience_used;
+            let mut resolved = data.resolved;
             if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
                 patience_used = patience_used.saturating_add(1);
             }

@@ -63,15 +63,26 @@ pub fn check_key(key: &str) -> Result<(), LabelError> {
     if is_valid { Ok(()) } else { Err(LabelError::Key) }
 }
 
-fn parse_weight(value: &str) -> Option<u32> {
+/// Reads the value of the label [`WEIGHT`].
+pub fn parse_weight(value: &str) -> Option<u32> {
     value.parse().ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight))
+}
+
+/// A semicolon separates the filters of a query, so a list that is written with semicolons gets commas.
+fn normal_value(text: &str) -> String {
+    text.trim().replace(';', ",")
+}
+
+/// The items of a value, which may be a list with commas.
+pub fn items(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 impl Labels {
     /// Trims the values, and leaves out the empty ones. Of two pairs with one key, the later one applies.
     pub fn new<K: Into<String>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self, LabelError> {
         let all: BTreeMap<String, String> =
-            pairs.into_iter().map(|(key, value)| (key.into(), value.as_ref().trim().into())).collect();
+            pairs.into_iter().map(|(key, value)| (key.into(), normal_value(value.as_ref()))).collect();
         all.keys().try_for_each(|key| check_key(key))?;
         let labels = Self(all.into_iter().filter(|(_, value)| !value.is_empty()).collect());
         if labels.0.len() > LABELS {
@@ -137,7 +148,7 @@ impl FromStr for LabelFilter {
             return Err(LabelError::Pair);
         }
         plain::check_chars(value, VALUE_CHARS).map_err(|_| LabelError::Value)?;
-        Ok(Self { key, value: value.into() })
+        Ok(Self { key, value: normal_value(value) })
     }
 }
 
@@ -148,15 +159,19 @@ impl fmt::Display for LabelFilter {
 }
 
 impl LabelFilter {
+    /// The value of the parameter `label` of a query; `None` without filters.
+    pub fn parameter(all: &[Self]) -> Option<String> {
+        (!all.is_empty()).then(|| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(";"))
+    }
+
     pub fn matches(&self, member: &Member) -> bool {
         member.label(&self.key).is_some_and(|value| self.matches_value(value))
     }
 
     /// Whether the filter selects a label with its key and this value. Capitals make no difference.
     pub fn matches_value(&self, value: &str) -> bool {
-        let items = |text: &str| text.split(',').map(|item| item.trim().to_lowercase()).collect::<Vec<_>>();
-        let wanted = items(&self.value);
-        items(value).iter().any(|item| wanted.contains(item))
+        let wanted: Vec<_> = items(&self.value).map(str::to_lowercase).collect();
+        items(value).any(|item| wanted.contains(&item.to_lowercase()))
     }
 }
 

@@ -1,10 +1,12 @@
 //! The sentences and the advice for a listed member. It runs no follower, so they name no ping, connection or config file.
 
+use api::text::shell_word;
 use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
-use kernel::Standing;
+use config::builtin;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
+use kernel::{Digest, Standing};
 
 use super::advice::{self, step};
 use super::sentences::label;
@@ -27,7 +29,7 @@ pub(super) fn why_unchecked(name: &str, now: &Situation, background: &Background
         format!("No super checks {name} during its ban.")
     } else if now.in_pool.is_none() {
         format!("No super checks {name}, because checks are off in this network.")
-    } else if !background.has_check {
+    } else if background.check.is_none() {
         format!("No super checks {name}, because this network has no active check.")
     } else if now.out {
         format!("{name} enters the queue when this round ends, and is checked from then on.")
@@ -114,18 +116,25 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
     all
 }
 
+/// The command that checks a service as the supers do. With another config, it could pass where they see a failure.
+fn check_command(url: &str, name: &str, component: &Digest, config: &str) -> String {
+    let is_builtin = builtin::is_builtin(name, component) || builtin::earlier_versions(name).contains(component);
+    let source = if is_builtin { format!("builtin:{name}") } else { "FILE".into() };
+    format!("check {} --component {source} --policy-config {}", shell_word(url), shell_word(config))
+}
+
 fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
-    let now = &explanation.now;
-    let try_service = now.endpoint.as_ref().map(|url| {
-        // A shell would expand the brackets of an IPv6 address.
-        if url.contains('[') { format!("check '{url}'") } else { format!("check {url}") }
-    });
     if let Some(decision) = advice::operators_decision(explanation) {
         return Some(decision);
     }
-    if !background.has_check {
+    let Some(check) = &background.check else {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
-    }
+    };
+    let try_service = explanation
+        .now
+        .endpoint
+        .as_ref()
+        .map(|url| check_command(url, &check.description.name, &check.component, &check.config));
     if let Some(cause) = explanation.cause.as_ref().filter(|_| checks::has_failed(explanation)) {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
@@ -142,4 +151,18 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
             Some(step("recovering", "Keep the service running until the node's standing is good.", None))
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_to_try_a_service_has_the_networks_check_and_survives_a_shell() {
+        let component = Digest::of(builtin::find("check-http").unwrap().component);
+        assert_eq!(
+            check_command("http://[::1]", "check-http", &component, r#"{"expect":"it's"}"#),
+            r#"check 'http://[::1]' --component builtin:check-http --policy-config '{"expect":"it'\''s"}'"#
+        );
+    }
 }

@@ -6,7 +6,6 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::format::{exact_duration, pluralize};
-use kernel::checks::exchange::Transport;
 use kernel::members::list::rows::{InputRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
 use kernel::{FeatureLevel, NodeId, Operation};
@@ -96,16 +95,15 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
         ),
         None => {}
         Some(check) => {
-            let family = |transport: Transport| (transport.is_http(), transport == Transport::Udp);
-            let schemes = plan.changes.iter().filter(is_coming).filter_map(|(.., row)| row.endpoint.service.scheme);
-            let others = schemes.filter(|scheme| family(*scheme) != family(check.transport)).count();
+            let rows = plan.changes.iter().filter(is_coming);
+            let others = rows.filter(|(.., row)| !row.endpoint.fits(check.transport)).count();
             if others > 0 {
                 let urls = pluralize(&others, "URL has", "URLs have");
                 warnings.push(format!("The check speaks {}, and {urls} another scheme. These will probably fail.", check.transport));
             }
         }
     }
-    let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(|member| !member.is_unclaimed());
+    let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
     let claimed =
         plan.changes.iter().filter(|(effect, node, _)| *effect == RowEffect::Dropped && is_claimed(node)).count();
     if claimed > 0 {

@@ -108,7 +108,7 @@ impl Tally {
             }
         }
         let Some(key) = group_key(state) else { return };
-        let items = member.label(key).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty());
+        let items = kernel::members::labels::items(member.label(key).unwrap_or_default());
         let mut values: BTreeMap<_, _> = items.map(|item| (Some(item.to_lowercase()), Some(item))).collect();
         if values.is_empty() {
             values.insert(None, None);

@@ -104,7 +104,7 @@ impl DailyPresence {
 
 /// The rounds in which a member was expected in the queue.
 pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -> RangeInclusive<RoundId> {
-    let has_ended = member.retirement().is_some() || state.check_key(node).is_err();
+    let has_ended = !state.may_return(node, member);
     // A member enters the queue at the end of the round in which it joins.
     member.profile.joined.plus(2)..=if has_ended { member.hot.left_at } else { state.meta.settled }
 }

@@ -133,6 +133,7 @@ mod tests {
             holdings_digest: None,
             statement: None,
             calendar: None,
+            page: None,
             permits: None,
             time: None,
             operators: None,

@@ -62,9 +62,7 @@ impl ListCheck {
         let mut targets = Vec::new();
         for (line, endpoint) in services {
             let transport = own_transport(&endpoint);
-            let fits = |check: &&policy::Admitted| {
-                endpoint.transport(check.description.transport.unwrap_or(transport)) == transport
-            };
+            let fits = |check: &&policy::Admitted| endpoint.fits(check.description.transport.unwrap_or(transport));
             match checks.get(self.component_for(&endpoint)).filter(fits) {
                 Some(check) => targets.push(Target { line, endpoint, transport, check }),
                 None => skipped.add_other("other_protocol", "the check is for another protocol than the URL", line),

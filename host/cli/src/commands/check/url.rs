@@ -35,7 +35,7 @@ impl ServiceUrl {
 
     /// The scheme decides only whether a check uses TLS. For another protocol, a result would mean nothing.
     pub fn require_transport(&self, of_check: Transport) -> Result<(), Failure> {
-        if self.endpoint.transport(of_check) == self.transport {
+        if self.endpoint.fits(of_check) {
             return Ok(());
         }
         let (wanted, named) = (of_check.name(), self.transport.name());

@@ -54,7 +54,7 @@ impl Omission {
             Self::Path => "the path prefix differs from --path; set that option, or use urls without it",
             Self::Name => "the server name differs from --name",
             Self::OwnName => {
-                "it has its own server name, and nginx sends one name to all; set --name or --any-name, or use haproxy or urls"
+                "it has its own server name; set --name or --any-name, or use urls; haproxy takes listed and approved names"
             }
             Self::SharedName => "another server of the backend has its server name; set --name to that name",
             Self::Port => "the port differs from --port",
@@ -250,7 +250,10 @@ impl Layout {
         }
         match &self.name {
             Some(wanted) => server.service.name == *wanted,
-            None => server.service.name.is_empty() || matches!(self.format, FileFormat::Haproxy | FileFormat::Urls),
+            None if server.service.name.is_empty() => true,
+            // Own names change the whole backend, so one that a follower merely declares must not switch them on.
+            None if self.format == FileFormat::Haproxy => server.has_approved_name(),
+            None => self.format == FileFormat::Urls,
         }
     }
 }

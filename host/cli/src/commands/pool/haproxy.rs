@@ -4,7 +4,7 @@ use kernel::checks::exchange::Transport;
 
 use super::format::Target;
 use super::layout::Layout;
-use super::server::{Server, has_tls};
+use super::server::Server;
 
 const MAX_WEIGHT: u64 = 256;
 
@@ -31,7 +31,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
             Some(_) | None => server.node.to_string(),
         };
         // If all servers are alike, the user's config decides about TLS, and may pass it through.
-        let tls = match (has_tls(server.scheme), has_tls(check)) {
+        let tls = match (server.scheme.has_tls(), check.has_tls()) {
             (true, false) => tls_options(layout, server),
             (true, true) if has_own_names => tls_options(layout, server),
             (false, true) => " no-ssl".into(),

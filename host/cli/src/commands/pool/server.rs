@@ -9,7 +9,7 @@ use commands::text::short;
 use kernel::NodeId;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Host, NAME_BYTES, Service};
-use kernel::members::labels::{MAX_WEIGHT, WEIGHT};
+use kernel::members::labels::{WEIGHT, parse_weight};
 
 use super::layout::{dns_name, is_word};
 
@@ -41,7 +41,6 @@ impl Server {
         if ip.is_some_and(|ip| ip.is_unspecified()) {
             return None;
         }
-        let weight = entry.labels.get(WEIGHT).and_then(|text| text.parse().ok());
         Some(Self {
             node: NodeId::parse(&entry.node).ok()?,
             title: title(entry),
@@ -49,7 +48,7 @@ impl Server {
             host,
             ip,
             service: Service::new(entry.port, path, name).ok()?,
-            weight: weight.filter(|weight| (1..=MAX_WEIGHT).contains(weight)),
+            weight: entry.labels.get(WEIGHT).and_then(|text| parse_weight(text)),
         })
     }
 
@@ -94,10 +93,6 @@ pub fn check_transport(pool: &PoolView) -> Transport {
     pool.transport.as_deref().and_then(Transport::parse).unwrap_or(Transport::Https)
 }
 
-pub const fn has_tls(transport: Transport) -> bool {
-    matches!(transport, Transport::Https | Transport::Tls)
-}
-
 pub const fn sends_name(transport: Transport) -> bool {
-    transport.is_http() || has_tls(transport)
+    transport.is_http() || transport.has_tls()
 }

@@ -65,7 +65,7 @@ impl Source {
     async fn read_from(&mut self, api: &ApiClient) -> Reading {
         let etag = self.known.as_ref().map(|(_, etag)| etag.as_str());
         let answer = api.get_if_changed(&self.selection.route(), etag).await;
-        let Some((answer, etag)) = answer.map_err(Selection::explain)? else {
+        let Some((answer, etag)) = answer? else {
             let unasked = || Failure::new("the answer is 304 without a condition", "check the proxy").at(api.address());
             return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);
         };

@@ -7,7 +7,7 @@ use api::view::{Changed, LabelsBody};
 use clap::{ArgGroup, Args};
 use http::Method;
 use kernel::checks::service::{Endpoint, ServiceError};
-use kernel::members::labels::Labels;
+use kernel::members::labels::{LabelFilter, Labels};
 use serde::de::IgnoredAny;
 
 use crate::failure::Failure;
@@ -68,12 +68,11 @@ fn approval(text: &str) -> Result<Approval, ServiceError> {
 }
 
 fn label(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as country=DE")?;
-    let pair = (key.trim().to_owned(), value.trim().to_owned());
-    if pair.1.is_empty() {
+    if text.split_once('=').is_some_and(|(_, value)| value.trim().is_empty()) {
         return Err("the value is missing; to remove a label, use --remove-label KEY".into());
     }
-    Labels::new([pair.clone()]).map(|_| pair).map_err(|error| error.to_string())
+    let checked = |LabelFilter { key, value }| Labels::new([(&key, &value)]).map(|_| (key, value));
+    text.parse().and_then(checked).map_err(|error| error.to_string())
 }
 
 /// The new value of each key; `None` removes the label.

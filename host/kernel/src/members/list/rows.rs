@@ -106,14 +106,15 @@ pub struct Prepared {
     /// In the order of the input. No two have the same id, or the same place.
     pub rows: Vec<(usize, ListRow)>,
     pub skipped: Vec<(usize, Skip)>,
+    /// The ids of the rows with an invalid label. Their members stay as they are, because a typo must not drop a server.
+    pub kept_ids: BTreeSet<String>,
 }
 
 impl ListRow {
-    fn read(InputRow { url, id, labels }: &InputRow) -> Result<Self, Skip> {
+    fn without_labels(InputRow { url, id, .. }: &InputRow) -> Result<Self, Skip> {
         let endpoint = Endpoint::parse_url(url.trim(), "").map_err(Skip::Url)?;
         let id = id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map_or_else(|| endpoint.place(), Into::into);
-        let labels = Labels::new(labels.iter().map(|(key, value)| (key.as_str(), value))).map_err(Skip::Label)?;
-        let row = Self { id, endpoint, labels };
+        let row = Self { id, endpoint, labels: Labels::default() };
         if row.is_valid() { Ok(row) } else { Err(Skip::Id) }
     }
 
@@ -136,7 +137,7 @@ impl ListRow {
     }
 
     fn uses_tls(&self) -> bool {
-        matches!(self.endpoint.service.scheme, Some(Transport::Https | Transport::Tls))
+        self.endpoint.service.scheme.is_some_and(Transport::has_tls)
     }
 }
 
@@ -144,9 +145,14 @@ impl ListRow {
 pub fn prepare(input: &[InputRow]) -> Prepared {
     let (mut valid, mut prepared) = (Vec::with_capacity(input.len()), Prepared::default());
     for (at, row) in input.iter().enumerate() {
-        match ListRow::read(row) {
-            Ok(row) => valid.push((at, row)),
-            Err(skip) => prepared.skipped.push((at, skip)),
+        let labels = Labels::new(row.labels.iter().map(|(key, value)| (key.as_str(), value)));
+        match (ListRow::without_labels(row), labels) {
+            (Ok(row), Ok(labels)) => valid.push((at, ListRow { labels, ..row })),
+            (Ok(row), Err(error)) => {
+                prepared.skipped.push((at, Skip::Label(error)));
+                prepared.kept_ids.insert(row.id);
+            }
+            (Err(skip), _) => prepared.skipped.push((at, skip)),
         }
     }
     valid.sort_by_key(|(_, row)| !row.uses_tls());

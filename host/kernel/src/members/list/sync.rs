@@ -102,9 +102,6 @@ impl SyncPlan {
 /// The members with which a row of one list can conflict.
 struct Neighbours<'a> {
     state: &'a State,
-    list: &'a str,
-    /// The list's own members by id, also the dropped ones.
-    own: BTreeMap<&'a str, (NodeId, &'a Member)>,
     /// The approved endpoints outside of the list.
     taken: BTreeSet<EndpointKey<'a>>,
     /// The claimed members of all lists, by the place of their endpoints.
@@ -112,40 +109,35 @@ struct Neighbours<'a> {
 }
 
 impl<'a> Neighbours<'a> {
-    fn of(state: &'a State, list: &'a str) -> Result<Self, Rejection> {
+    fn of(state: &'a State, list: &str) -> Result<Self, Rejection> {
         if !is_name(list) {
-            return Err(Rejection::Malformed {
-                what: "the list's name: use 1 to 32 characters of a-z, 0-9 and -".into(),
-            });
+            return Err(Rejection::Malformed { what: format!("the list's name: {}", crate::ParseIdError::Name) });
         }
-        let mut all = Self { state, list, own: BTreeMap::new(), taken: BTreeSet::new(), claimed: BTreeMap::new() };
+        let mut all = Self { state, taken: BTreeSet::new(), claimed: BTreeMap::new() };
         for (node, member) in state.members.iter() {
             let Some(endpoint) = member.profile.approved_endpoint() else { continue };
             if member.is_claimed() {
                 all.claimed.insert(endpoint.place(), *node);
             }
-            if let Some(entry) = member.list_entry().filter(|entry| entry.list == list) {
-                all.own.insert(&entry.id, (*node, member));
-            } else if !member.is_dropped() {
+            if member.list_entry().is_none_or(|entry| entry.list != list && !entry.is_dropped) {
                 all.taken.insert(endpoint.key());
             }
         }
         Ok(all)
     }
 
-    fn effect_of(&self, row: &ListRow) -> Result<(RowEffect, NodeId), Skip> {
-        let known = self.own.get(row.id.as_str()).copied();
-        let node = known.map_or_else(|| key_of(self.list, &row.id), |(node, _)| node);
+    /// `node` is the [key](key_of) of the row.
+    fn effect_of(&self, node: NodeId, row: &ListRow) -> Result<(RowEffect, NodeId), Skip> {
+        let member = self.state.members.get(&node).filter(|member| member.is_listed());
         match self.state.check_key(&node) {
             Err(AdmissionError::Replaced(_)) => return Err(Skip::TakenOver),
             Err(_) => return Err(Skip::Expelled),
             Ok(()) if self.state.is_retired(&node) => return Err(Skip::Retired),
             // The return of a payout's row has brought a forgotten member back, without its URL.
-            Ok(()) if known.is_none() && !self.state.is_free_key(&node) => return Err(Skip::IdInUse),
+            Ok(()) if member.is_none() && !self.state.is_free_key(&node) => return Err(Skip::IdInUse),
             Ok(()) => {}
         }
-        let (place, member) = (row.endpoint.place(), known.map(|(_, member)| member));
-        let is_claimed_here = self.claimed.get(&place).map(|holder| *holder == node);
+        let is_claimed_here = self.claimed.get(&row.endpoint.place()).map(|holder| *holder == node);
         if member.is_some_and(Member::is_claimed) && is_claimed_here != Some(true) {
             return Err(Skip::MovesClaimed);
         }
@@ -174,16 +166,21 @@ impl Member {
 }
 
 impl State {
-    /// What a sync of a list with these rows would do. A member whose row is skipped for a reason of the cluster stays as it is.
+    /// What a sync of a list with these rows would do. A member whose row is skipped for a label or for a reason of the cluster stays as it is.
     pub fn plan_sync(&self, list: &str, prepared: Prepared) -> Result<SyncPlan, Rejection> {
         let neighbours = Neighbours::of(self, list)?;
-        let members_before = neighbours.own.values().filter(|(_, member)| !member.is_dropped()).count();
+        let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
+        let own: BTreeMap<&str, _> =
+            entries.filter(|(entry, _)| entry.list == list).map(|(entry, it)| (entry.id.as_str(), it)).collect();
+        let members_before = own.values().filter(|(_, member)| !member.is_dropped()).count();
         let (mut changes, mut skipped, mut unchanged) = (Vec::new(), prepared.skipped, 0);
-        let ids: BTreeSet<&str> = prepared.rows.iter().map(|(_, row)| row.id.as_str()).collect();
-        let missing = neighbours.own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
+        let ids = prepared.rows.iter().map(|(_, row)| &row.id).chain(&prepared.kept_ids);
+        let ids: BTreeSet<&str> = ids.map(String::as_str).collect();
+        let missing = own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
         changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
         for (at, row) in prepared.rows {
-            match neighbours.effect_of(&row) {
+            let node = own.get(row.id.as_str()).map_or_else(|| key_of(list, &row.id), |(node, _)| *node);
+            match neighbours.effect_of(node, &row) {
                 Ok((RowEffect::Unchanged, _)) => unchanged += 1,
                 Ok((effect, node)) => changes.push((effect, node, row)),
                 Err(skip) => skipped.push((at, skip)),
@@ -240,9 +237,9 @@ impl State {
         };
         let dropped: BTreeSet<&NodeId> = dropped.iter().filter(is_on_list).collect();
         let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, *node, None)).collect();
-        let effects = rows
-            .iter()
-            .filter_map(|row| neighbours.effect_of(row).ok().map(|(effect, node)| (effect, node, Some(row))));
+        let effects = rows.iter().filter_map(|row| {
+            neighbours.effect_of(key_of(list, &row.id), row).ok().map(|(effect, node)| (effect, node, Some(row)))
+        });
         changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
         self.check_list_capacity(&changes)?;
         for (_, node, row) in &changes {

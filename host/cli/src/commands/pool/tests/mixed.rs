@@ -76,7 +76,10 @@ fn sites_can_share_an_address_in_haproxy_but_a_follower_cannot_take_a_listed_nam
     ];
     let haproxy = layout(FileFormat::Haproxy);
     assert_eq!(lines(&haproxy, &entries).matches(" 192.0.2.1:80 ").count(), 2);
-    assert_eq!(omitted(&haproxy, &entries, Omission::SharedName), "m-1");
+    assert_eq!(omitted(&haproxy, &entries, Omission::OwnName), "m-1");
+    assert_eq!(lines(&haproxy, &entries[..1]), "backend pool\n");
+    let twins = [listed(1, "http", "a.org", "192.0.2.1"), listed(2, "https", "a.org", "192.0.2.1")];
+    assert_eq!(omitted(&haproxy, &twins, Omission::SharedName), "a.org");
 }
 
 #[test]

@@ -14,7 +14,7 @@ impl Year {
         for (position, row) in rows.iter().enumerate() {
             let last = self.accounts[self.holders[&row.node]].last_paid_address();
             let mark = changes.iter().find(|change| change.position == position);
-            // A node that was removed begins anew, so its address can be marked as new.
+            // A node that was removed begins again, so its address can be marked as new.
             let was_removed = self.world.state.members[&row.node].hot.claimed == Points::ZERO;
             match mark.map(|change| change.before.as_ref().map(PayoutAddress::as_str)) {
                 None => assert_eq!(last, Some(row.address.as_str()), "a changed address is not marked"),
