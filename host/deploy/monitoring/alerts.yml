@@ -213,8 +213,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Checks are on, but the slot `check` has no component."
-          description: "Activate one (checks.md), or `pingward cluster set checks.mode off`."
+          summary: "Checks are on, but the slot `check` has no component. Or checks are off, although the cluster has nodes from a list."
+          description: "Activate a check (checks.md), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
       - alert: PingwardChecksVoid
         expr: |-
           max by (cluster) ((pingward_check_problems{kind="checks_void"} and on (cluster, instance) pingward_leading == 1)) > 0
