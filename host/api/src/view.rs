@@ -24,9 +24,9 @@ mod keys;
 mod ledger;
 mod lists;
 mod nodes;
-mod page;
 mod operators;
 mod owner;
+mod page;
 mod paging;
 mod payouts;
 mod policies;
@@ -55,8 +55,8 @@ pub use approvals::{
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
-    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason, PoolEntryView,
-    PoolState, PoolView, RoundChecks, ServiceView,
+    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, OldPoolView, OldReason,
+    PoolEntryView, PoolState, PoolView, RoundChecks, ServiceView,
 };
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{
@@ -75,8 +75,10 @@ pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswe
 use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
-pub use lists::{FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows, SyncListBody, labels_of};
-pub use page::{PageBody, PageView};
+pub use lists::{
+    FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
+    SyncListBody, labels_of,
+};
 pub use nodes::{
     BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
     is_connected, last_answer_ms, other_view,
@@ -86,6 +88,7 @@ pub use owner::{
     MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections, OwnerEvent,
     RetirementView,
 };
+pub use page::{PageBody, PageView};
 pub use paging::{HistoryLinks, PageLinks, SinceView};
 pub use payouts::{
     AddressChange, ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView, PayoutRows,

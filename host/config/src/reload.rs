@@ -27,6 +27,7 @@ impl Config {
             (keys::SERVICE_PORT.name, old_service.port != new_service.port),
             (keys::SERVICE_PATH.name, old_service.path != new_service.path),
             (keys::SERVICE_NAME.name, old_service.name != new_service.name),
+            (keys::SERVICE_TLS.name, old_service.scheme != new_service.scheme),
             (keys::TLS_CERT.name, switches_tls),
             (keys::TLS_KEY.name, switches_tls),
         ]);

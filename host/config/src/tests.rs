@@ -440,6 +440,7 @@ fn every_changed_node_setting_is_reported() {
             "follower.connect_from" => "\"ipv4\"",
             "follower.health_interval_ms" | "follower.health_timeout_ms" => "700",
             "service.path" | "service.name" => "\"other\"\nport = 9",
+            "service.tls" => "true\nport = 9",
             "notify.webhook" => "\"https://chat.example.org/a\"",
             "notify.command" | "notify.kinds" | "follower.health_command" => "[\"test\"]",
             "rest.public_addresses" | "rest.public_inputs" => "true",

@@ -62,7 +62,7 @@ fn an_approver_of_a_private_network_sees_the_rows_and_a_changed_row_waits() {
     let followers = ["steady", "restless"].map(|name| Site::of_follower(folder.path(), name, &site));
     let _nodes = followers.each_ref().map(Site::start);
     let run = |line: &str| site.run_ok(&line.split(' ').collect::<Vec<_>>());
-    let json = |line: &str| serde_json::from_str::<Value>(&run(&format!("{line} -o json"))).unwrap();
+    let json = |line: &str| serde_json::from_str::<Value>(&run(&format!("{line} -o json --config node.toml"))).unwrap();
     let set_address = |node: &Site, address| node.run_ok(&["owner", "payout-address", address, "--api", &site.api]);
     until("both nodes to have points", || {
         let rewards = json("rewards")["rewards"].as_array()?.clone();

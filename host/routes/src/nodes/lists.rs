@@ -90,7 +90,7 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
     match state.check_plan(kernel::RoundId(u64::MAX)) {
         None if plan.members_after > 0 => warnings.push(
             "No check is active, so these nodes will be neither up nor in the pool. Stage and activate a check, and run \
-             `pingward cluster set checks.mode enforce`."
+             `pingward cluster set checks.mode observe`."
                 .into(),
         ),
         None => {}

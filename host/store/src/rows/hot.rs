@@ -127,7 +127,7 @@ mod tests {
             any,
             |rows| Ok(hot_columns::encode(rows)),
             |bytes| decode_block(0, bytes),
-            "67f36cdb17881b7a",
+            "a9c3298572f206f5",
         );
     }
 

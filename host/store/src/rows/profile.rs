@@ -109,8 +109,8 @@ mod tests {
             returned_at: None,
             service: None,
             without_service_since: None,
-list_entry: None,
-labels: None,
+            list_entry: None,
+            labels: None,
         }
     }
 

@@ -48,7 +48,7 @@ fn private(rig: &Rig) -> impl AsyncFn(&str, &str) -> Answer + use<> {
     }
 }
 
-/// Each read of `openapi.json` that is not public, asked about a node, and whether it accepts key tokens.
+/// Each read of `openapi.json` that is not public, asked about a node, and whether it accepts an owner's key token.
 fn reads_about(node: &str) -> Vec<(String, bool)> {
     let description: Value = serde_json::from_str(include_str!("../../../../rest/assets/openapi.json")).unwrap();
     let read = |(path, methods): (&String, &Value)| {
@@ -58,8 +58,10 @@ fn reads_about(node: &str) -> Vec<(String, bool)> {
             "/v1/events" | "/v1/records/watch" => "?follow=false".into(),
             _ => String::new(),
         };
-        let path = path.replace("{node}", node).replace("{key}", node).replace("{name}", "jan").replace("{round}", "1");
-        Some((path + &query, read["x-key-token"] == true))
+        let is_for_approvers = ["/v1/approvers", "/v1/change-requests/{number}"].contains(&path.as_str());
+        let path = path.replace("{node}", node).replace("{key}", node).replace("{name}", "jan");
+        let path = path.replace("{round}", "1").replace("{number}", "1");
+        Some((path + &query, read["x-key-token"] == true && !is_for_approvers))
     };
     description["paths"].as_object().unwrap().iter().filter_map(read).collect()
 }

@@ -61,7 +61,7 @@ async fn a_list_that_no_super_would_check_gets_a_warning() {
     checks_off.set_mode("off").await;
     let expected =
         json!(["No check is active, so these nodes will be neither up nor in the pool. Stage and activate a \
-                           check, and run `pingward cluster set checks.mode enforce`."]);
+                           check, and run `pingward cluster set checks.mode observe`."]);
     for rig in [&without_check, &checks_off] {
         assert_eq!(warnings(rig, &[A]).await, expected);
         assert_eq!(warnings(rig, &[]).await, json!([]));

@@ -160,7 +160,7 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
             "a.org is suspended",
             "It is checked, but gets neither traffic nor pay",
             "A policy cannot ban a node from a list.",
-            r#"Run `pingward check http://a.org --component FILE --policy-config '{"max_age":"6 h"}'`."#,
+            "Run `pingward check http://a.org --component FILE --policy-config '{}'`.",
             &object,
         ],
     );

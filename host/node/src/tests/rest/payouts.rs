@@ -209,7 +209,7 @@ async fn a_preview_warns_of_likely_mistakes() {
     let rig = rig().await;
     let warnings = async |body| column(&preview(&rig, body).await["warnings"], "code");
     assert_eq!(warnings(json!({ "name": "a", "rate": "0.1", "decimals": 2 })).await, json!([]));
-    let codes = json!(["price_not_kept", "no_decimals", "rounded_to_zero"]);
+    let codes = json!(["price_not_kept", "rounded_to_zero", "no_decimals"]);
     assert_eq!(warnings(json!({ "name": "a", "budget": "2" })).await, codes);
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));

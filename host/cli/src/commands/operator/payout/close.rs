@@ -289,7 +289,8 @@ warning: The name looks like another.
     #[test]
     fn a_repeat_says_that_nothing_was_moved_and_shows_the_first_terms() {
         let text = |repeated| answer_text(&PayoutAnswer { repeated, payout: Some(priced_payout()), preview: None }, 1);
-        assert_eq!(text(false), "closed the payout march: 30 points to 2 nodes\nnext: pingward payout export march\n");
+        let closed = "closed the payout march: 20 points to 1 node; 1 row was changed since the request, and not paid";
+        assert_eq!(text(false), format!("{closed}\nnext: pingward payout export march\n"));
         let repeat = text(true);
         assert!(["nothing was changed", "0.25 a point", "minimum"].iter().all(|it| repeat.contains(it)), "{repeat}");
     }
