@@ -25,6 +25,6 @@ follower:
   cluster: [bootstrap]
   records: [keep, keep_bytes, keep_days, raw]
   follower: [connect_port, connect_from, address, health_command, health_interval_ms, health_timeout_ms]
-  service: [port, path, name]
+  service: [port, path, name, tls]
   notify: [webhook, command, kinds]
   rest: [public, admin_token, allowed_origins, trusted_proxies]
