@@ -67,6 +67,27 @@ impl State {
         }
     }
 
+    /// Adds a member that has never said hello. It is outside of the queue.
+    pub(crate) fn add_absent_member(&mut self, node: NodeId, name: String, ip: Ip) {
+        let join = Join {
+            node,
+            name,
+            version: ProtocolVersion::default(),
+            software: String::new(),
+            ip,
+            port: 0,
+            rest: None,
+            now_ms: self.meta.stamp_ms,
+            service: None,
+            invitation: None,
+        };
+        let group = self.update_network_group(&join);
+        self.add_member(&join, group, join.now_ms);
+        if let Some(member) = self.members.get_mut(&node) {
+            member.hot.left_at = self.meta.settled;
+        }
+    }
+
     /// Estimated end of a round, ms since 1970. Rounds can be late.
     pub fn round_end_ms(&self, round: RoundId) -> u64 {
         let rounds = round.since(self.meta.settled);

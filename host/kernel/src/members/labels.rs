@@ -186,11 +186,6 @@ impl Member {
         let own = self.profile.labels.as_ref().and_then(|labels| labels.get(key));
         own.or_else(|| self.list_entry()?.labels.get(key))
     }
-
-    /// The share of traffic that it asks for, relative to other members.
-    pub fn weight(&self) -> Option<u32> {
-        parse_weight(self.label(WEIGHT)?)
-    }
 }
 
 impl State {

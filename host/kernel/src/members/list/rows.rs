@@ -87,7 +87,7 @@ impl fmt::Display for Skip {
             Self::HasTlsTwin => f.write_str("the list has the same host and path over HTTPS, which is used instead"),
             Self::RepeatedUrl => f.write_str("an earlier row has the same host and path"),
             Self::RepeatedId => f.write_str("another row has the same id"),
-            Self::EndpointTaken => f.write_str("a node outside of this list has the same host, port and path"),
+            Self::EndpointTaken => f.write_str("another node has the same host, port and path, and keeps them"),
             Self::ClaimedElsewhere => f.write_str("an owner has claimed this host and path under another id or list"),
             Self::MovesClaimed => {
                 f.write_str("an owner has claimed this id, so it keeps its host and path; give the new URL a new id")

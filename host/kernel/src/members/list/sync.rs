@@ -14,12 +14,12 @@ use minicbor::{Decode, Encode};
 use super::rows::{ListRow, Prepared, Skip};
 use super::{ListEntry, key_of, placeholder_ip};
 use crate::base::limits::LIST_CHANGE_ROWS;
-use crate::checks::service::EndpointKey;
+use crate::checks::service::{Endpoint, EndpointKey};
 use crate::members::admission::AdmissionError;
 use crate::members::{Absence, Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::points::receipts::content_digest;
-use crate::{ChangeSubject, Digest, Effects, Join, NodeId, ProtocolVersion, Rejection, Reply, State, is_name};
+use crate::{ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State, is_name};
 
 /// A sync that drops more than the list's members divided by this is probably a mistake.
 const SHRINK_DIVISOR: usize = 5;
@@ -157,6 +157,26 @@ impl<'a> Neighbours<'a> {
     }
 }
 
+/// The ids of the rows that want the endpoint of a member whose own row is skipped. `endpoints` has the present endpoint
+/// of each member that stays on the list, by id.
+fn blocked_rows<'a>(
+    rows: impl Iterator<Item = &'a ListRow>,
+    endpoints: BTreeMap<&str, &'a Endpoint>,
+) -> BTreeSet<&'a str> {
+    let mut wanted: BTreeMap<EndpointKey<'a>, &str> = rows.map(|row| (row.endpoint.key(), row.id.as_str())).collect();
+    let has_row: BTreeSet<&str> = wanted.values().copied().collect();
+    let mut kept: Vec<&Endpoint> =
+        endpoints.iter().filter(|(id, _)| !has_row.contains(*id)).map(|(_, endpoint)| *endpoint).collect();
+    let mut blocked = BTreeSet::new();
+    while let Some(endpoint) = kept.pop() {
+        let Some(id) = wanted.remove(&endpoint.key()) else { continue };
+        blocked.insert(id);
+        // The member of that row then keeps its endpoint too.
+        kept.extend(endpoints.get(id).copied());
+    }
+    blocked
+}
+
 impl Member {
     /// The row from which a listed member was last synced.
     pub fn list_row(&self) -> Option<ListRow> {
@@ -178,12 +198,24 @@ impl State {
         let ids: BTreeSet<&str> = ids.map(String::as_str).collect();
         let missing = own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
         changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
-        for (at, row) in prepared.rows {
+        let mut accepted = Vec::new();
+        for (at, row) in &prepared.rows {
             let node = own.get(row.id.as_str()).map_or_else(|| key_of(list, &row.id), |(node, _)| *node);
-            match neighbours.effect_of(node, &row) {
-                Ok((RowEffect::Unchanged, _)) => unchanged += 1,
-                Ok((effect, node)) => changes.push((effect, node, row)),
-                Err(skip) => skipped.push((at, skip)),
+            match neighbours.effect_of(node, row) {
+                Ok((effect, node)) => accepted.push((*at, effect, node, row)),
+                Err(skip) => skipped.push((*at, skip)),
+            }
+        }
+        let staying = own.iter().filter(|(id, (_, member))| ids.contains(*id) && !member.is_dropped());
+        let endpoints = staying.filter_map(|(id, (_, member))| Some((*id, member.profile.approved_endpoint()?)));
+        let blocked = blocked_rows(accepted.iter().map(|(.., row)| *row), endpoints.collect());
+        for (at, effect, node, row) in accepted {
+            if blocked.contains(row.id.as_str()) {
+                skipped.push((at, Skip::EndpointTaken));
+            } else if effect == RowEffect::Unchanged {
+                unchanged += 1;
+            } else {
+                changes.push((effect, node, row.clone()));
             }
         }
         skipped.sort_unstable();
@@ -262,7 +294,8 @@ impl State {
     fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, fx: &mut Effects) {
         let settled = self.meta.settled;
         if !self.members.contains_key(&node) {
-            self.add_listed_member(node);
+            // A forgotten member does not get its owner back, because its id may now stand for another server.
+            self.add_absent_member(node, String::new(), placeholder_ip(&node));
         }
         let Some(member) = self.members.get_mut(&node) else { return };
         let entry = ListEntry { list: list.into(), id: row.id.clone(), is_dropped: false, labels: row.labels.clone() };
@@ -275,27 +308,6 @@ impl State {
         member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
         fx.store_profile(node, member);
         fx.store_hot(member.profile.number);
-    }
-
-    /// A forgotten member does not get its owner back, because its id may now stand for another server.
-    fn add_listed_member(&mut self, node: NodeId) {
-        let join = Join {
-            node,
-            name: String::new(),
-            version: ProtocolVersion::default(),
-            software: String::new(),
-            ip: placeholder_ip(&node),
-            port: 0,
-            rest: None,
-            now_ms: self.meta.stamp_ms,
-            service: None,
-            invitation: None,
-        };
-        let group = self.update_network_group(&join);
-        self.add_member(&join, group, join.now_ms);
-        if let Some(member) = self.members.get_mut(&node) {
-            member.hot.left_at = self.meta.settled;
-        }
     }
 
     fn drop_row(&mut self, node: NodeId, fx: &mut Effects) {

@@ -311,6 +311,16 @@ fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
 }
 
 #[test]
+fn a_member_whose_row_is_skipped_keeps_its_endpoint_for_itself() {
+    let mut world = World::with_list("enforce", "ab");
+    let plan = world.sync(&["a http://a.org weight=heavy", "b http://a.org", "c http://b.org"]);
+    let (label, taken) = (Skip::Label(LabelError::Weight), Skip::EndpointTaken);
+    assert_eq!((plan.skipped, plan.changes), (vec![(0, label), (1, taken), (2, taken)], vec![]));
+    assert_eq!(world.sync(&["a http://b.org", "b http://a.org"]).count(RowEffect::Changed), 2, "members can swap");
+    assert_eq!(world.sync(&["a http://b.org", "c http://a.org"]).skipped, [], "a dropped member frees its endpoint");
+}
+
+#[test]
 fn labels_of_an_operator_override_those_of_the_list_and_survive_a_sync() {
     let mut world = World::with_checks("enforce", "");
     world.sync(&["a http://a.org country=DE,AT weight=5"]);
@@ -318,9 +328,9 @@ fn labels_of_an_operator_override_those_of_the_list_and_survive_a_sync() {
     world.operate("", set("9")).reply.unwrap();
     assert!(world.operate("", set("0")).reply.is_err());
     assert_eq!(world.sync(&["a http://a.org country=DE;AT weight=5"]).unchanged, 1);
-    assert_eq!(world.listed("a").weight(), Some(9));
+    assert_eq!(world.listed("a").label("weight"), Some("9"));
     world.operate("", set("")).reply.unwrap();
-    assert_eq!(world.listed("a").weight(), Some(5));
+    assert_eq!(world.listed("a").label("weight"), Some("5"));
     let matches = |filter: &str| filter.parse::<LabelFilter>().unwrap().matches(world.listed("a"));
     assert_eq!(["country=at", "Country=FR,DE", "country=D", "site=DE"].map(matches), [true, true, false, false]);
 }

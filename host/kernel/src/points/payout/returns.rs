@@ -20,8 +20,7 @@ use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, Effects, FeatureLevel, Ip, Join, LedgerLine, LineKind, NodeId, Points, ProtocolVersion, Rejection,
-    Reply, RowWrite, State,
+    ChangeSubject, Effects, FeatureLevel, Ip, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, State,
 };
 
 /// The returned rows of a payout.
@@ -170,23 +169,9 @@ impl State {
 
     /// Makes a removed key a member that has just left, with the last known owner and address.
     fn recreate_member(&mut self, node: NodeId, row: &PayoutRow, fx: &mut Effects) {
-        let join = Join {
-            node,
-            name: row.name.clone(),
-            version: ProtocolVersion::default(),
-            software: String::new(),
-            ip: Ip::V4([0; 4]),
-            port: 0,
-            rest: None,
-            now_ms: self.meta.stamp_ms,
-            service: None,
-            invitation: None,
-        };
-        let group = self.update_network_group(&join);
-        self.add_member(&join, group, join.now_ms);
+        self.add_absent_member(node, row.name.clone(), Ip::V4([0; 4]));
         let retired_ms = self.wallets.get(&node).and_then(|wallet| wallet.retired_ms);
         let Some(member) = self.members.get_mut(&node) else { return };
-        member.hot.left_at = self.meta.settled;
         member.profile.owner = Some(Box::new(OwnerData {
             key: row.owner.map(OwnerKey::new),
             payout_address: Some(row.address.clone()),
