@@ -14,6 +14,8 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::policies::PolicyRow;
+use crate::policies::decide::Slot;
 use crate::{FeatureLevel, State};
 
 pub mod common_cause;
@@ -83,5 +85,10 @@ impl State {
     /// The mode of the round after the last settled one. A single super can have the setting before it has feature level 5.
     pub fn check_mode(&self) -> CheckMode {
         if self.has_level(FeatureLevel::FIVE) { self.meta.settings.check_mode() } else { CheckMode::Off }
+    }
+
+    /// The active check; `None` if there is none, or if checks are off.
+    pub fn running_check(&self) -> Option<&PolicyRow> {
+        self.active(Slot::Check).filter(|_| self.check_mode() != CheckMode::Off).map(|(_, row)| row)
     }
 }

@@ -456,6 +456,11 @@ impl State {
 }
 
 impl SlotRow {
+    /// The policy that is scheduled, or else active.
+    pub fn target(&self) -> Option<Digest> {
+        self.scheduled.map_or(self.active, |scheduled| scheduled.policy)
+    }
+
     /// Whether the policy exceeded its time limit often enough for a rollback. If only one leader saw these faults,
     /// more of them are needed, because that machine may be slow.
     fn is_too_slow(&self) -> bool {

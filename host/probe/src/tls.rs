@@ -81,10 +81,9 @@ impl Authorities {
         self.requests.reload.store(true, Ordering::Relaxed);
     }
 
-    /// Notes the verdict of an exchange. The signature is wrong if an authority was created again with the same name.
+    /// Notes the verdict of an exchange.
     pub(crate) fn note_verdict(&self, verdict: Verdict) {
-        let untrusted = [HostReason::CertificateUntrusted, HostReason::CertificateSignature].map(HostReason::code);
-        if untrusted.contains(&verdict.reason) {
+        if HostReason::from_code(verdict.reason).is_some_and(HostReason::lacks_authority) {
             self.requests.untrusted.store(true, Ordering::Relaxed);
         }
     }

@@ -106,6 +106,8 @@ struct Background {
     /// Why that round was suspect, as bits of [`kernel::round::cause`].
     causes: u8,
     recent: Vec<RecentRound>,
+    /// The excuse of each of those rounds in which the member was down and had one.
+    recent_excuses: Vec<ExcuseKind>,
     /// The member's facts in the explained round; `None` if it was out, or the round is deleted.
     in_round: Option<RoundFacts>,
     /// The member's facts in the last settled round.
@@ -184,6 +186,7 @@ pub fn explain(
         pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
         causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),
         recent: stored.recent.clone(),
+        recent_excuses: stored.recent_excuses.clone(),
         in_round: stored.facts,
         latest,
         fault: fault_of(&member, latest, latest_grounds.as_ref(), stored.cause_grounds.as_ref()),
@@ -193,7 +196,7 @@ pub fn explain(
         is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
         is_missing_despite_ban: member.is_missing_despite_ban(&state.meta),
         enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
-        check: state.active(Slot::Check).filter(|_| state.check_mode() != CheckMode::Off).map(|(_, row)| row.clone()),
+        check: state.running_check().cloned(),
         // A round whose settlement is deleted has neither facts nor sightings.
         was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
             Some(grounds) => grounds.facts & fact::LISTED != 0,
@@ -261,7 +264,7 @@ pub fn explain(
             text: Vec::new(),
         }
     });
-    if !explanation.now.retired && explanation.now.expelled.is_none() && !listed::is_left_out(&explanation.now) {
+    if cluster.read_state(|state| Cause::concerns(&node, &member, state)) {
         let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
         let fault = background.fault.or(failed_check);
         explanation.cause =
@@ -289,9 +292,6 @@ fn fault_of(
     cause_grounds: Option<&Grounds>,
 ) -> Option<CauseKind> {
     let is_queued = member.hot.queue_state.is_queued();
-    if member.is_listed() && !is_queued {
-        return None;
-    }
     if member.hot.standing == Standing::Banned && !is_queued {
         return CauseKind::of_miss(cause_grounds?);
     }

@@ -81,7 +81,7 @@ pub async fn node(
 /// The error for a key that the cluster does not know.
 pub fn unknown_node(node: &NodeId, state: &Cluster) -> Problem {
     explain_status(node, state)
-        .unwrap_or_else(|| Problem::new(Code::UnknownNode, format!("{node} is neither a member nor a super")))
+        .unwrap_or_else(|| Problem::new(Code::UnknownNode, format!("no node has the key {node}")))
 }
 
 /// The error for a key that belongs to no follower.
@@ -98,7 +98,7 @@ pub fn explain_status(key: &NodeId, state: &Cluster) -> Option<Problem> {
         KeyStatus::Admitted(_) => Problem::new(Code::UnknownNode, format!("{key} is admitted, but has not joined yet"))
             .hint("start a follower with this key"),
         KeyStatus::Expelled { time_ms, reason } => {
-            let detail = format!("{key} is no member: an operator expelled it at {}: {reason}", format_utc(*time_ms));
+            let detail = format!("an operator expelled {key} at {}: {reason}", format_utc(*time_ms));
             Problem::new(Code::UnknownNode, detail).hint("the key is refused permanently")
         }
         KeyStatus::Replaced { by, .. } => AdmissionError::Replaced(*by).into(),

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use api::view::Alert;
 use clock::TimeHealth;
+pub(crate) use decisions::failed_checks_hint;
 use forgeries::SuperForgeries;
 pub use health::Health;
 use history::HistoryWatch;

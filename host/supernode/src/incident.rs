@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use api::view::{Cause, CauseKind};
-use kernel::{MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Standing};
+use kernel::{MemberNumber, Move, MoveCause, NodeId, RoundId, Standing};
 use store::{Store, StoreError};
 use wire::message::Incident;
 
@@ -12,11 +12,6 @@ pub const PAGE: usize = 1_000;
 
 /// A member's current key and its number.
 pub type MemberKeys = (NodeId, MemberNumber);
-
-/// Whether a member answered in a round, and failed an enforced check.
-pub fn has_failed_check(record: &RoundRecord, number: MemberNumber) -> bool {
-    record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&number).is_ok())
-}
 
 /// What failed when a policy banned a member in a round. `node` is its current key. Blocks the thread.
 pub fn read_ban_cause(store: &Store, node: &NodeId, round: RoundId) -> Result<Option<Cause>, StoreError> {
@@ -32,7 +27,7 @@ pub fn read_cause(store: &Store, (node, number): MemberKeys, moved: &Move) -> Re
     if moved.to == Standing::Banned {
         return read_ban_cause(store, &node, moved.round);
     }
-    let failed = store.round(moved.round)?.filter(|record| has_failed_check(record, number));
+    let failed = store.round(moved.round)?.filter(|record| record.has_failed_check(number));
     Ok(failed.map(|_| Cause::new(CauseKind::FailedCheck, None)))
 }
 

@@ -310,8 +310,7 @@ fn read_previous(
             return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
         }
         let mut payout_rows = BTreeMap::new();
-        for (number, payout) in later.state.payouts.iter().filter(|(number, it)| backup.payouts.get(number) != Some(it))
-        {
+        for (number, payout) in later.state.payouts.iter().filter(|(_, it)| !backup.has_payout_with_returns(it)) {
             payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
         }
         Ok(Some(Later { state: later.state.clone(), payout_rows }))

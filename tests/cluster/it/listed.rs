@@ -5,16 +5,16 @@ use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cluster::kit::{
     Process, Site, WebServer, find_member, get, program, run, try_get, until, wait_for_rounds, wait_until_paid,
     wait_until_paid_again,
 };
-use rustls::pki_types::PrivatePkcs8KeyDer;
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::Value;
+
+use crate::service_tls::server_config;
 
 const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n\
@@ -22,16 +22,7 @@ const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.
 
 /// Serves the files of a folder over HTTPS until the tests end. Returns its URL.
 fn serve_with_tls(root: PathBuf, certificate_file: &Path) -> String {
-    let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
-    std::fs::write(certificate_file, certified.cert.pem()).unwrap();
-    let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![certified.cert.der().clone()], key.into())
-        .unwrap();
-    let (config, listener) = (Arc::new(config), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (config, listener) = (server_config("127.0.0.1", certificate_file), TcpListener::bind("127.0.0.1:0").unwrap());
     let url = format!("https://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -138,8 +129,8 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
 
     let rows = [format!("mine,{secure}/pub/,DE"), format!("other,{plain},FR"), format!("broken,{broken},DE")];
     write_list(&rows);
-    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 members") && find_member(api, "mine").is_none());
-    assert!(ok("nodes sync list.csv --yes").contains("has 3 members: 3 added"));
+    assert!(ok("nodes sync list.csv --dry-run").contains("would have 3 nodes") && find_member(api, "mine").is_none());
+    assert!(ok("nodes sync list.csv --yes").contains("has 3 nodes: 3 added"));
     wait_for_pool("", &["mine", "other"]);
     wait_for_pool("?label=country=DE", &["mine"]);
     ok("nodes set other --label country=DE --label weight=5");

@@ -14,9 +14,9 @@ use serde_json::json;
 const CHECKS: &str = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n";
 
-/// Answers over HTTPS only, as `mirror.example`, until the tests end. Returns its port.
-fn serve_https(certificate_file: &Path) -> u16 {
-    let certified = rcgen::generate_simple_self_signed(vec!["mirror.example".into()]).unwrap();
+/// The config of a server with a new certificate for a name. The certificate is also written to a file.
+pub(crate) fn server_config(name: &str, certificate_file: &Path) -> Arc<ServerConfig> {
+    let certified = rcgen::generate_simple_self_signed(vec![name.into()]).unwrap();
     std::fs::write(certificate_file, certified.cert.pem()).unwrap();
     let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -25,7 +25,13 @@ fn serve_https(certificate_file: &Path) -> u16 {
         .with_no_client_auth()
         .with_single_cert(vec![certified.cert.der().clone()], key.into())
         .unwrap();
-    let (config, listener) = (Arc::new(config), TcpListener::bind("127.0.0.1:0").unwrap());
+    Arc::new(config)
+}
+
+/// Answers over HTTPS only, as `mirror.example`, until the tests end. Returns its port.
+fn serve_https(certificate_file: &Path) -> u16 {
+    let (config, listener) =
+        (server_config("mirror.example", certificate_file), TcpListener::bind("127.0.0.1:0").unwrap());
     let port = listener.local_addr().unwrap().port();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {

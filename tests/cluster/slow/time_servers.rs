@@ -87,7 +87,7 @@ fn only_the_right_time_server_is_paid_and_listed() {
     }
     let enforced = run(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
     let warning = String::from_utf8_lossy(&enforced.stderr);
-    assert!(enforced.status.success() && warning.contains("2 of 3 members"), "{warning}");
+    assert!(enforced.status.success() && warning.contains("2 of 3 nodes"), "{warning}");
     let earned = |name| until(name, || find_member(api, name)?["earned"].as_i64());
     for name in ["wrong", "missing"] {
         until_event(api, &format!("the suspension of {name}"), || {

@@ -88,7 +88,7 @@ impl From<ApprovalError> for Problem {
             }
             ApprovalError::Requested { scope, number, signed, needed, missing } => {
                 let lack = Self::from(ApprovalError::TooFew { signed, needed, missing });
-                let what = if scope == Scope::Payouts { "payouts and the owners of new members" } else { scope.name() };
+                let what = if scope == Scope::Payouts { "payouts and the owners of new nodes" } else { scope.name() };
                 let detail =
                     format!("{what} need approvers, so nothing was done; request {number} has too few {}", lack.detail);
                 Self { detail, ..lack }

@@ -240,10 +240,10 @@ codes! {
     UnknownValidator "unknown_validator" 404 "there is no such validator",
         "the key is not in the set", "`pingward validators list` shows the set";
     UnknownNode "unknown_node" 404 "there is no such node",
-        "no member and no super has this key", "check the key or name; `pingward nodes` lists all nodes";
+        "no node has this key", "check the key or name; `pingward nodes` lists all nodes";
     UnknownAccount "unknown_account" 404 "there is no such account",
-        "the key is no member and has no wallet",
-        "`pingward rewards` lists members; a wallet is created with its first points";
+        "the key belongs to no node and has no wallet",
+        "`pingward rewards` lists nodes; a wallet is created with its first points";
     NoStatement "no_statement" 404 "there is no such statement",
         "the cluster makes no statements, no quorum has signed one yet, or history no longer has it",
         "`pingward statement status` shows the progress of the validators";
@@ -254,7 +254,7 @@ codes! {
         "it is not settled yet, or is older than the stored history",
         "choose another round; `pingward rounds` lists the latest ones";
     NotCalled "not_called" 409 "the policy was not called in this round",
-        "the slot had no policy, the policy was not prepared, or the round was suspect and no member was judged",
+        "the slot had no policy, the policy was not prepared, or the round was suspect and no node was judged",
         "choose another round; `pingward rounds ROUND` shows which policies were called";
     InputsUnknown "inputs_unknown" 409 "the policy's inputs cannot be rebuilt exactly",
         "the stored history is too short, or another release settled the round and this one rebuilds it differently",
@@ -268,15 +268,15 @@ codes! {
         "test a signing policy on your own records: `pingward policy test` and `pingward policy check` need no node";
     NotReplayable "not_replayable" 409 "a check cannot be simulated or replayed",
         "it judges the replies of services, and replies are not stored",
-        "try it on one service with `pingward check URL`; to try it on all members, activate it while checks.mode is `observe`";
+        "try it on one service with `pingward check URL`; to try it on all nodes, activate it while checks.mode is `observe`";
     BadEndpoint "bad_endpoint" 400 "the endpoint is invalid",
         "its host, port, path or server name has the wrong form",
         "write it like mirror.example.org:443/debian, 192.0.2.1:123 or [2001:db8::1]:80";
     ListShrinks "list_shrinks" 409 "the list would lose many nodes",
         "the rows are empty, or lack more than a fifth of the list; nothing was changed",
         "check that the file is complete; if it is, repeat the sync with `allow_shrink`";
-    EndpointTaken "endpoint_taken" 409 "another member has that endpoint",
-        "an operator approved the same host, port and path for another member",
+    EndpointTaken "endpoint_taken" 409 "another node has that endpoint",
+        "an operator approved the same host, port and path for another node",
         "withdraw that approval first: `pingward nodes set NODE --endpoint none`";
     UnknownPolicy "unknown_policy" 404 "there is no such policy in the slot",
         "no policy with this digest is staged or in use", "`pingward policy list` shows the policies; stage this one again if it was removed";

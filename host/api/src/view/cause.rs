@@ -116,14 +116,18 @@ impl Cause {
         Some(Self::new(CauseKind::of_miss(grounds)?, failed.map(|(_, text)| text.as_str())))
     }
 
+    /// Whether it can be a fault that a member does not serve. It is none after a decision of its owner or an operator,
+    /// and only such a decision takes a listed member out of the queue.
+    pub fn concerns(node: &NodeId, member: &Member, state: &State) -> bool {
+        state.may_return(node, member) && (!member.is_listed() || member.hot.queue_state.is_queued())
+    }
+
     /// Why a member did not serve in the last round, with or without a strike, or why a policy banned it. This reads no
     /// history. `checks` are its latest ones.
     pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
         let check = checks.and_then(MemberChecks::failure);
-        // A listed member is out of the queue only by an operator's decision.
-        let is_left_out = member.is_listed() && (member.is_dropped() || !hot.queue_state.is_queued());
-        if member.retirement().is_some() || state.check_key(node).is_err() || is_left_out {
+        if !Self::concerns(node, member, state) {
             return None;
         }
         if hot.standing == Standing::Banned {

@@ -98,6 +98,11 @@ pub struct MemberChecks {
 }
 
 impl MemberChecks {
+    /// Whether a failed check made the member down. That of a listed member does so in any mode.
+    pub fn is_enforced(&self, is_listed: bool) -> bool {
+        is_listed || self.mode == CheckMode::Enforce.name()
+    }
+
     /// Describes the results of the supers. `name` returns the name of the super on a seat.
     pub fn of(
         (round, mode, is_excused): (RoundId, CheckMode, bool),

@@ -2,7 +2,7 @@
 
 use kernel::base::format::pluralize;
 use kernel::members::Member;
-use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::round::facts::ConditionCounts;
 use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -70,7 +70,7 @@ impl MembersByActivity {
             return;
         }
         let condition = state.facts_of(member).condition;
-        if condition == Condition::Up || state.is_active(node, member, state.meta.settled_ms) {
+        if state.is_active(node, member, condition, state.meta.settled_ms) {
             self.active.add(condition, 1);
         } else {
             self.inactive.add(condition, 1);
@@ -226,8 +226,8 @@ fn judge_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: 
     };
     let others = [
         (active.doubtful > 0).then(|| count_is(active.doubtful, "doubtful")),
-        pool_size.map(|size| count_is(size, "in the pool")),
-        is_old.then(|| "the pool is old".to_owned()),
+        pool_size.filter(|size| *size != up).map(|size| count_is(size, "offered to users")),
+        is_old.then(|| "users may be sent to nodes that do not work".to_owned()),
         (active.maintenance > 0).then(|| {
             let others = pluralize(&active.maintenance, "other is", "others are");
             format!("{others} in maintenance")
@@ -244,7 +244,7 @@ fn judge_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: 
 
 #[cfg(test)]
 mod tests {
-    use Condition::{Doubtful, Down, Maintenance, Out, Unobserved, Up};
+    use kernel::round::facts::Condition::{self, Doubtful, Down, Maintenance, Out, Unobserved, Up};
 
     use super::*;
 
@@ -265,21 +265,21 @@ mod tests {
         for (found, end) in [
             (text(&[(Up, 9), (Out, 1)], None, None), "is healthy: 9 of 10 nodes are up."),
             (text(&[(Up, 8), (Unobserved, 2)], None, None), "seems to be healthy: 8 of 10 nodes are up."),
-            (text(&[(Up, 1)], pool(1, None, true), None), "is healthy: 1 of 1 node is up, and 1 is in the pool."),
+            (text(&[(Up, 1)], pool(1, None, true), None), "is healthy: 1 of 1 node is up."),
             (
                 text(&[(Up, 5), (Doubtful, 5)], None, None),
                 "seems to be degraded: 5 of 10 nodes are up, and 5 are doubtful.",
             ),
             (
                 text(&[(Up, 10)], pool(4, None, true), None),
-                "is mostly down: 10 of 10 nodes are up, and 4 are in the pool.",
+                "is mostly down: 10 of 10 nodes are up, and 4 are offered to users.",
             ),
             (text(&[(Up, 10)], pool(0, None, false), None), "is healthy: 10 of 10 nodes are up."),
             (text(&[(Up, 10)], pool(10, unchecked, false), None), "is healthy: 10 of 10 nodes are up."),
             (text(&[(Down, 10)], None, None), "is down: 0 of 10 nodes are up."),
             (
                 text(&[(Up, 10)], pool(10, unchecked, true), None),
-                "is degraded: 10 of 10 nodes are up, and the pool is old.",
+                "is degraded: 10 of 10 nodes are up, and users may be sent to nodes that do not work.",
             ),
             (text(&[(Up, 10)], pool(10, None, true), no_leader), "is unknown: the super has no leader."),
             (text(&[(Up, 1), (Unobserved, 3), (Down, 6)], None, None), "seems to be mostly down: 1 of 10 nodes is up."),

@@ -48,9 +48,9 @@ pub struct NodeObservation {
 }
 
 impl NodeObservation {
-    /// The pool is public, so its endpoints are no secret.
-    const fn shows_endpoint(&self) -> bool {
-        self.shows_addresses || self.in_pool
+    /// The pool and the lists are public, so their endpoints are no secret.
+    fn shows_endpoint(&self, member: &Member) -> bool {
+        self.shows_addresses || self.in_pool || member.is_listed()
     }
 }
 
@@ -108,6 +108,10 @@ pub struct NodeView {
     pub software: Option<String>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
     pub standing: Option<Cow<'static, str>>,
+    /// Whether it is `banned`, but the ban's last round is settled. That standing stays until the member returns.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub ban_ended: bool,
     /// For a follower: whether it has a stream to this super, or answered another super in the last settled round. For
     /// a super: whether it answers the leader. For a validator: whether it has a stream to this super. For a bootstrap
     /// node: whether this super has heard from it in the last minutes.
@@ -219,6 +223,7 @@ impl NodeView {
             version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.name().into()),
+            ban_ended: member.ban(state.meta.settled).is_some_and(|ban| ban.is_over),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
@@ -243,7 +248,7 @@ impl NodeView {
             outdated: observation.accepted_versions.clone(),
             endpoint: profile
                 .endpoint()
-                .filter(|_| observation.shows_endpoint() || member.is_listed())
+                .filter(|_| observation.shows_endpoint(member))
                 .map(|endpoint| endpoint.to_string()),
             in_pool: observation.in_pool,
             check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
@@ -304,33 +309,8 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
         address: non_empty(other.address).filter(|_| observation.shows_addresses),
         version: reported(|info| &info.version),
         software: reported(|info| &info.software),
-        standing: None,
         connected: observation.connected,
-        queued: false,
-        retired: false,
-        expelled: false,
-        owner: None,
-        payout_address: None,
-        payout_address_refused: false,
-        list: None,
-        labels: BTreeMap::new(),
-        next_key: None,
-        former_keys: Vec::new(),
-        condition: None,
-        observation: None,
-        excuse: None,
-        last_served_ms: None,
-        presence: None,
-        answered: false,
-        joined_round: None,
-        last_pong_ms: None,
-        rtt_us: None,
-        last_answer_ago_ms: None,
-        reliability: ReliabilityColumns::default(),
-        outdated: None,
-        endpoint: None,
-        in_pool: false,
-        check: None,
+        ..NodeView::default()
     }
 }
 
@@ -446,7 +426,7 @@ impl NodeDetail {
             over: ban.is_over,
             missing: member.is_missing_despite_ban(&state.meta),
         });
-        let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint());
+        let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint(member));
         Self {
             node: NodeView::of(node, member, observation, state),
             strikes: Some(hot.strikes),
@@ -464,7 +444,7 @@ impl NodeDetail {
             next_owner_key_sequence: member.owner_key().map(|_| member.sequence(true).next()),
             earned: Some(hot.earned.0),
             paid_out: Some(member.paid_out().0),
-            wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
+            wallet: state.wallet_balance(node).0,
             warning_causes: warning
                 .iter()
                 .flat_map(|warning| &warning.causes)
@@ -490,38 +470,7 @@ impl NodeDetail {
 
     /// Describes a super, a validator or a bootstrap node.
     pub fn of_other(node: &NodeId, other: OtherNode<'_>, observation: &NodeObservation, state: &State) -> Self {
-        Self {
-            node: other_view(node, other, observation),
-            strikes: None,
-            ban: None,
-            reason: None,
-            cause: None,
-            decided_by: None,
-            earliest_return: None,
-            probation_left: None,
-            maintenance: None,
-            objection: None,
-            earlier_objections: Vec::new(),
-            retirement: None,
-            next_owner_sequence: None,
-            next_owner_key_sequence: None,
-            earned: None,
-            paid_out: None,
-            wallet: state.wallets.get(node).map_or(0, |wallet| wallet.balance.0),
-            warning: None,
-            warning_causes: Vec::new(),
-            same_key: None,
-            last_up_round: None,
-            age_rounds: None,
-            joined_ms: None,
-            class: None,
-            group: None,
-            place: None,
-            service: None,
-            endpoint_approved: false,
-            server_name: None,
-            checks: None,
-        }
+        Self { node: other_view(node, other, observation), wallet: state.wallet_balance(node).0, ..Self::default() }
     }
 }
 

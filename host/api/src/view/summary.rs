@@ -99,7 +99,7 @@ impl MemberCounts {
     }
 
     /// The counts besides `total` and `up` that are not 0, with their names.
-    pub fn others(&self) -> impl Iterator<Item = (u64, &'static str)> + use<> {
+    fn others(&self) -> impl Iterator<Item = (u64, &'static str)> + use<> {
         let others = [
             (self.down, "down"),
             (self.unknown, "unknown"),

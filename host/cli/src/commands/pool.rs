@@ -24,9 +24,9 @@ const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode obse
 const STALE: &str = "the super has no leader, or settles no rounds";
 const STALE_HINT: &str = "`pingward status` shows why";
 
-/// Show the members that may get traffic; feed a load balancer
+/// Show the nodes that may get traffic; feed a load balancer
 ///
-/// The pool has the members whose service passes its checks.
+/// The pool has the nodes whose service passes its checks.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -75,8 +75,8 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
     };
     let scope = selection.text();
     if pool.entries.is_empty() {
-        let hint = "`pingward explain NODE` shows a member's checks";
-        return format!("no member{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
+        let hint = "`pingward explain NODE` shows a node's checks";
+        return format!("no node{scope} is in the pool after round {}; {hint}\n{remark}", pool.round);
     }
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
     for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()) {
@@ -90,7 +90,7 @@ fn pool_text(pool: &PoolView, selection: &Selection) -> String {
             field(&entry.server_name),
         ]);
     }
-    let members = pluralize(&pool.entries.len(), "member", "members");
+    let members = pluralize(&pool.entries.len(), "node", "nodes");
     let old = match pool.entries.iter().filter(|entry| entry.old).count() {
         0 => String::new(),
         count => format!(", {count} of them without a current pass"),

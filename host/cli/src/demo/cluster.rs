@@ -4,17 +4,17 @@ mod fault;
 mod listed;
 mod member;
 mod owner;
+mod policies;
 mod services;
 mod show;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use api::problem::Problem;
-use config::{Component, PolicySource, Role, builtin, json};
+use config::Role;
 use kernel::checks::filter::Network;
 use kernel::policies::decide::Slot;
 use kernel::records::validators::Validator;
@@ -25,12 +25,13 @@ use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use node::StartOptions;
 use owner::Owner;
+pub use policies::{default_source, source};
+use policies::{policies, swap_text};
 use prometheus_client::metrics::counter::Counter;
 use raft::{ChangeError, RefusalCode};
 use records::RecordsPart;
 use supernode::SuperPart;
 use supernode::group::{Applied, Group};
-use supernode::policy_manager::{ProposalResult, describe_memory_reset};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::watch;
 
@@ -50,12 +51,6 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const JOIN_RETRY: Duration = Duration::from_millis(100);
 /// Longest message delay that the console accepts.
 pub const MAX_LAG: Duration = Duration::from_secs(60);
-/// Config of the ban policy. Four misses lead to a ban of five rounds, so fifteen rounds show the whole script of a
-/// flaky follower.
-const BAN_CONFIG: &str = r#"{"ban":4,"ban_rounds":5,"suspend":3,"warn":2}"#;
-/// The check, and its config: a mirror must have been updated within six hours.
-const CHECK: &str = "check-http";
-const CHECK_CONFIG: &str = r#"{"max_age":"6h","path":"/lastsync"}"#;
 /// The address of all mirrors, and the only special address that the supers may check.
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Number of followers that start at the same time. Each start needs processor time for a certificate and TLS
@@ -393,7 +388,7 @@ impl Cluster {
         match part.group.propose(Command::Operate(operate)).await {
             Ok(Ok(Reply::From { round, .. })) => Ok(format!("accepted: it applies from round {round} on")),
             Ok(Ok(Reply::Changed { count })) => {
-                let up = pluralize(&count, "member", "members");
+                let up = pluralize(&count, "node", "nodes");
                 Ok(format!("accepted: the new baseline is the {up} that answered in the last round"))
             }
             Ok(Ok(_)) => Ok("accepted: it applies from the next settlement".into()),
@@ -425,38 +420,6 @@ impl Cluster {
     }
 }
 
-/// The default policies with the demo's config, replaced by those in the options.
-fn policies(options: &Options) -> BTreeMap<Slot, PolicySource> {
-    let default = Slot::ALL.into_iter().map(|slot| (slot, default_source(slot)));
-    default.chain(options.policies.iter().cloned()).collect()
-}
-
-/// The policy of a slot that the options do not name.
-pub fn default_source(slot: Slot) -> PolicySource {
-    let name = builtin::for_slot(slot).map_or(CHECK, |builtin| builtin.name);
-    PolicySource { component: Component::Builtin(name.into()), config: default_config(slot, name).into() }
-}
-
-fn default_config(slot: Slot, name: &str) -> &'static str {
-    let is_default = builtin::for_slot(slot).map_or(CHECK, |builtin| builtin.name) == name;
-    match slot {
-        Slot::Ban if is_default => BAN_CONFIG,
-        Slot::Check if is_default => CHECK_CONFIG,
-        Slot::Reward | Slot::Ban | Slot::Signing | Slot::Check => {
-            builtin::find(name).map_or("{}", |found| found.config)
-        }
-    }
-}
-
-/// Parses a policy from `builtin:NAME` or a path, with an optional config.
-pub fn source(slot: Slot, component: &str, config: Option<&str>) -> Result<PolicySource, json::JsonError> {
-    let (component, default) = match component.strip_prefix("builtin:") {
-        Some(name) => (Component::Builtin(name.into()), default_config(slot, name)),
-        None => (Component::File(Path::new(component).into()), "{}"),
-    };
-    Ok(PolicySource { component, config: config.map_or_else(|| Ok(default.into()), json::canonical)? })
-}
-
 /// Checks the REST address before anything starts, because a port in use is the most common problem.
 fn check_free(address: SocketAddr) -> Result<(), Failure> {
     match TcpListener::bind(address) {
@@ -472,31 +435,6 @@ fn check_free(address: SocketAddr) -> Result<(), Failure> {
     }
 }
 
-/// Describes the result of a swap.
-fn swap_text(slot: Slot, component: &str, outcome: ProposalResult) -> Result<String, Failure> {
-    Ok(match outcome {
-        ProposalResult::Unchanged { policy } => {
-            format!("the {slot} policy {component} is active or scheduled already ({policy}): nothing changes")
-        }
-        ProposalResult::OverriddenByCluster { .. } => {
-            format!("the {slot} policy does not change: the cluster's policy applies")
-        }
-        ProposalResult::Waiting(waiting) => waiting.alert().summary,
-        ProposalResult::Scheduled(new) => format!(
-            "the {slot} policy {} decides from round {} on ({}); {}. No ping is lost, and no stream is closed",
-            new.name,
-            new.first_round,
-            new.policy,
-            describe_memory_reset(new.memory_empty, new.strikes_reset)
-        ),
-        ProposalResult::Refused { component, findings } => {
-            let message =
-                format!("{component} is rejected, and the {slot} policy does not change:\n  {}", findings.join("\n  "));
-            return Err(Failure::plain(message));
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -507,17 +445,5 @@ mod tests {
         let failure = check_free(taken.local_addr().unwrap()).unwrap_err();
         assert!(failure.hint.unwrap().contains("--rest 127.0.0.1:0"));
         assert!(check_free("127.0.0.1:0".parse().unwrap()).is_ok());
-    }
-
-    #[test]
-    fn a_builtin_policy_without_config_gets_the_demos_config() {
-        let ban = source(Slot::Ban, "builtin:ban-strikes", None).unwrap();
-        assert_eq!(ban.config, BAN_CONFIG);
-        assert_eq!(source(Slot::Check, "builtin:check-http", None).unwrap().config, CHECK_CONFIG);
-        assert_ne!(source(Slot::Check, "builtin:check-tcp", None).unwrap().config, CHECK_CONFIG);
-        let file = source(Slot::Ban, "my.wasm", Some("{ \"b\": 1, \"a\": 2 }")).unwrap();
-        assert_eq!((file.component.to_string().as_str(), file.config.as_str()), ("my.wasm", r#"{"a":2,"b":1}"#));
-        assert_eq!(source(Slot::Ban, "my.wasm", None).unwrap().config, "{}");
-        assert!(source(Slot::Ban, "my.wasm", Some("{")).is_err());
     }
 }

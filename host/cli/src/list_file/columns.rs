@@ -129,7 +129,7 @@ impl Layout {
         }
         if has_too_many {
             let left_out = names(&left_out);
-            self.notes.push(format!("a member has at most {LABELS} labels, so these columns are none: {left_out}"));
+            self.notes.push(format!("a node has at most {LABELS} labels, so these columns are none: {left_out}"));
         }
         if !self.notes.is_empty() {
             self.notes.push("to choose the labels, add --labels COLUMN,COLUMN".into());
@@ -187,7 +187,7 @@ fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
     if values.iter().any(|value| has_mail_address(value)) {
         Some("it has e-mail addresses, and labels are public".into())
     } else if is_mostly(&has_time_of_day) {
-        Some("it has times, which would change the members at every sync".into())
+        Some("it has times, which would change the nodes at every sync".into())
     } else if is_mostly(&|value| error(value).is_some()) {
         values.iter().find_map(|value| error(value))
     } else {

@@ -233,7 +233,7 @@ fn takeover_text(answer: &Ownership, file: &Path) -> String {
          with `{}`\n",
         name(answer),
         new_key_text(answer),
-        renaming::hint("pingward init --role follower"),
+        renaming::hint("pingward join TOKEN --no-run"),
         file.display(),
         renaming::hint("pingward doctor")
     )

@@ -1,7 +1,6 @@
 //! The rows about a service and its checks, for `nodes NODE` and `status`.
 
 use api::view::{ChecksStatus, HealthView, MemberChecks, NodeDetail, ServiceView};
-use kernel::checks::CheckMode;
 
 use crate::text::{field, pluralize};
 
@@ -29,9 +28,8 @@ pub(super) fn node_rows(detail: &NodeDetail) -> Rows {
     rows
 }
 
-/// The check of a listed node counts in any mode.
 pub(super) fn result_rows(checks: &MemberChecks, is_listed: bool) -> Rows {
-    let effect = match (is_listed || checks.mode == CheckMode::Enforce.name(), checks.excused == Some(true)) {
+    let effect = match (checks.is_enforced(is_listed), checks.excused == Some(true)) {
         (true, true) => "enforced, without a strike in this round",
         (true, false) => "enforced",
         (false, _) => "not enforced",

@@ -1,31 +1,25 @@
 //! `pingward nodes`: shows the nodes of the network and their standing.
 
+mod remove;
 mod set;
 
-use api::request::{Reason, RemoveAbsentBody};
-use api::view::{self, NodeDetail, NodeView, Removed, UptimeShare};
+use api::view::{self, NodeDetail, NodeView, UptimeShare};
 use clap::{Args, Subcommand};
-use http::Method;
 use kernel::members::labels::LabelFilter;
 use kernel::members::list::is_member_name;
 use kernel::round::facts::{Condition, Observation};
+use remove::RemoveNodes;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use set::SetNode;
 
 use crate::block_on;
 use crate::client::{ApiClient, decode, query_text};
 use crate::failure::Failure;
-use crate::options::confirm::ConfirmOptions;
-use crate::options::connection::ConnectionOptions;
-use crate::options::duration::whole_units;
 use crate::options::output::Format;
-use crate::options::resolve;
 use crate::options::source::{PageOptions, ReadOptions, read_by_name};
-use crate::options::values::reason;
 use crate::read::checks;
 use crate::read::figures::known_figures;
-use crate::text::{Columns, NONE, duration_text, field, note, pairs, pluralize, print, rtt, short, time};
+use crate::text::{Columns, NONE, duration_text, field, note, pairs, print, rtt, short, time};
 
 const UNCLAIMED: &str = "none, so it earns nothing; `pingward explain NODE` says how to claim it";
 
@@ -89,88 +83,6 @@ enum NodesChange {
     Remove(RemoveNodes),
 }
 
-/// Remove a node that left, or all nodes that have been absent for some days
-///
-/// The cluster removes such nodes itself after `guardrails.forget_days`. Nodes that are in the queue, suspended or
-/// banned cannot be removed. A removed node that connects again joins as a new one, unless it was retired.
-///
-/// Its earned points go to a wallet, which no payout covers; the wallet and its movements of points stay. A node
-/// whose points wait for a payout cannot be removed.
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward nodes remove follower-3 --reason \"switched off\"
-  pingward nodes remove --absent-for 7d --dry-run      count them first
-  pingward nodes remove --absent-for 7d")]
-pub struct RemoveNodes {
-    /// The node's key, at least 8 digits of it, or its name
-    #[arg(required_unless_present = "absent_days", conflicts_with = "absent_days")]
-    node: Option<String>,
-    /// Remove all nodes that could have connected for this many days, such as 30d, but did not
-    #[arg(long = "absent-for", alias = "absent-days", value_name = "DURATION", value_parser = days)]
-    absent_days: Option<u64>,
-    /// Show how many nodes would be removed, and remove none
-    #[arg(long, requires = "absent_days")]
-    dry_run: bool,
-    /// Reason, stored in the change log
-    #[arg(long, value_parser = reason, default_value = "removed by hand")]
-    reason: String,
-    #[command(flatten)]
-    confirm: ConfirmOptions,
-    #[command(flatten)]
-    connection: ConnectionOptions,
-}
-
-impl RemoveNodes {
-    async fn run(self) -> Result<(), Failure> {
-        let api = self.connection.operator_api()?;
-        if let Some(node) = &self.node {
-            let node = resolve::node(&api, node).await?;
-            let earned = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok().and_then(|it| it.earned);
-            let unless = if earned == Some(0) { "" } else { " A node whose points wait for a payout is not removed." };
-            let name = resolve::label(&api, node).await;
-            self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}{unless}", wallet_text(earned)))?;
-            let (route, body) = (format!("/v1/nodes/{node}"), Reason { reason: self.reason });
-            let message = |_: &IgnoredAny| format!("removed {node}");
-            return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
-        }
-        let absent_days =
-            self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
-        let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
-        if !self.dry_run {
-            let trial = RemoveAbsentBody { dry_run: true, ..body.clone() };
-            let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &trial).await?)?;
-            let (days, points) = (pluralize(&absent_days, "day", "days"), wallet_text(found.remaining_points));
-            self.confirm
-                .ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone.{points}"))?;
-        }
-        self.connection
-            .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
-            .await
-    }
-}
-
-/// The sentence of a question about the points of removed nodes. `earned` is `None` if they cannot be read.
-fn wallet_text(earned: Option<i64>) -> String {
-    let points = match earned {
-        Some(..=0) => return String::new(),
-        Some(points) => pluralize(&points, "earned point", "earned points"),
-        None => "any earned points".into(),
-    };
-    format!(" A removal moves {points} to wallets, which no payout covers.")
-}
-
-pub fn removal_text(answer: &Removed, is_dry_run: bool) -> String {
-    let [removed, remaining] = [answer.removed, answer.remaining].map(|count| pluralize(&count, "node", "nodes"));
-    match answer.remaining {
-        _ if is_dry_run => match answer.remaining_points.filter(|points| *points > 0) {
-            Some(points) => format!("this would remove {remaining}.{}", wallet_text(Some(points))),
-            None => format!("this would remove {remaining}"),
-        },
-        0 => format!("removed {removed}"),
-        _ => format!("removed {removed}; run the command again to remove {remaining}"),
-    }
-}
-
 impl Nodes {
     pub fn run(self) -> Result<(), Failure> {
         block_on(self.execute())
@@ -220,10 +132,6 @@ impl Nodes {
             }
         }
     }
-}
-
-fn days(text: &str) -> Result<u64, String> {
-    whole_units(text, 86_400_000, "days")
 }
 
 fn display_name(text: &str) -> Result<String, String> {
@@ -324,6 +232,8 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
             "retired".into()
         } else if node.outdated.is_some() {
             "outdated".into()
+        } else if node.ban_ended {
+            "ban ended".into()
         } else {
             field(&node.standing)
         });
@@ -535,6 +445,12 @@ a.org  8a88e3dd  listed  dropped    good      mirrors  country=DE
     }
 
     #[test]
+    fn the_table_does_not_call_a_node_banned_after_the_end_of_its_ban() {
+        let table = nodes_text(&[NodeView { standing: Some("banned".into()), ban_ended: true, ..follower() }]);
+        assert!(table.contains("ban ended") && !table.contains("banned"), "{table}");
+    }
+
+    #[test]
     fn a_banned_node_begins_with_the_cause_and_has_no_empty_rows() {
         let reason = Some(String::from("4 strikes"));
         let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75 })).unwrap();
@@ -578,23 +494,5 @@ in the queue  no
 uptime        50 % (up in 3 of 6 rounds on 1 day)
 ",
         );
-    }
-
-    #[test]
-    fn a_removal_says_beforehand_where_points_go() {
-        let found = Removed { removed: 0, remaining: 2, remaining_points: Some(30) };
-        assert!(removal_text(&found, true).contains("2 nodes. A removal moves 30 earned points to wallets"));
-        assert!(wallet_text(None).contains("any earned points"));
-        assert_eq!(wallet_text(Some(0)), "");
-    }
-
-    #[test]
-    fn a_removal_names_the_nodes_that_are_left() {
-        let text = |removed, remaining, is_dry_run| {
-            removal_text(&Removed { removed, remaining, remaining_points: None }, is_dry_run)
-        };
-        assert_eq!(text(0, 3, true), "this would remove 3 nodes");
-        assert_eq!(text(1, 0, false), "removed 1 node");
-        assert_eq!(text(10_000, 20, false), "removed 10000 nodes; run the command again to remove 20 nodes");
     }
 }

@@ -266,7 +266,7 @@ async fn continue_node(file: &Path, token: &JoinToken) -> Result<Config, Failure
     note(&format!("using the existing {}; to change the node, edit that file", file.display()));
     if has_joined && token.role == Role::Follower && !token.secret.is_empty() {
         note(
-            "note: an invitation's class, owner key and endpoint apply only to a new member. If this node is a member \
+            "note: an invitation's class, owner key and endpoint apply only to a new node. If this node has joined \
              already, they are ignored: set the owner key with `pingward owner set`, and ask the operator for the others",
         );
     }

@@ -296,7 +296,7 @@ impl<'a> Evidence<'a> {
 }
 
 fn has_passed_before(member: &Member) -> bool {
-    member.profile.service.as_deref().is_some_and(|data| data.listing.or(data.withdrawn).is_some())
+    member.profile.service.as_deref().is_some_and(|data| data.last_place().is_some())
 }
 
 /// The number of ascending `times` that have the sign of `failed`, and a size above `threshold`.

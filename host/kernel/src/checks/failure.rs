@@ -23,7 +23,8 @@ pub struct Failure {
     /// `None` unless other services have shown the same change.
     #[n(1)]
     pub cause: Option<CommonCause>,
-    /// Whether it has outlasted the patience without a common cause. Other services are not compared with it.
+    /// Whether it has lasted [`PATIENCE_ROUNDS`] without a common cause. Other services are not compared with it. Rounds
+    /// without a result count here, although they use up no patience.
     #[n(2)]
     pub is_own: bool,
     /// Whether an operator has decided that the failures count.
@@ -82,7 +83,7 @@ impl Failure {
     }
 
     /// Whether most other services shared its last failure.
-    pub(super) const fn is_shared(&self) -> bool {
+    pub const fn is_shared(&self) -> bool {
         matches!(self.cause, Some(CommonCause::Showing { .. }))
     }
 

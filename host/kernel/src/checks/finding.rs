@@ -39,7 +39,7 @@ impl Finding {
         {
             // A member that has moved must not keep a place at its old address. Only the supers at which it passed can
             // tell, because another super may use another address family.
-            let last_ip = data.listing.or(data.withdrawn).and_then(|place| place.ip);
+            let last_ip = data.last_place().and_then(|place| place.ip);
             let is_elsewhere = evidence.witnesses(at, member).map(|(seat, _)| !was_tried_at(checks, seat, at, last_ip));
             let has_moved = is_elsewhere.reduce(|one, other| one && other).unwrap_or(false);
             if let Some((_, result)) = evidence.deciding_failures(at, member).next()

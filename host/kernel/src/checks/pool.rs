@@ -151,14 +151,13 @@ impl State {
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
         let mut entries = Vec::new();
         let mut addresses = BTreeSet::new();
-        let is_interrupted = self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
         for (node, member) in self.members.iter().filter(|(_, member)| self.is_in_pool(member)) {
             // When an endpoint passes to another member, both can have a passed check for a round.
             let Some(endpoint) = member.profile.endpoint() else { continue };
             let path = member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
             let path = path.filter(|_| self.has_level(FeatureLevel::SEVEN)).unwrap_or_default();
             if addresses.insert((endpoint.host.clone(), endpoint.service.port, path)) {
-                let is_old = is_interrupted || member.profile.listing().is_some_and(|listing| listing.is_old);
+                let is_old = self.is_old_in_pool(member);
                 let address = match endpoint.host {
                     Host::Ip(ip) => Some(ip),
                     Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
@@ -178,6 +177,14 @@ impl State {
         has_place && self.check_mode() != CheckMode::Off && self.may_serve(member)
     }
 
+    /// Below feature level 7, a missed renewal leaves the whole pool as it was.
+    fn is_old_in_pool(&self, member: &Member) -> bool {
+        let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {
+            renewal.is_interrupted || renewal.missed.is_some() && !self.has_level(FeatureLevel::SEVEN)
+        });
+        are_all_old || member.profile.listing().is_some_and(|listing| listing.is_old)
+    }
+
     pub(crate) fn may_serve(&self, member: &Member) -> bool {
         member.hot.standing.is_paid() && member.retirement().is_none() && !self.expects_maintenance(member, 1)
     }
@@ -187,9 +194,7 @@ impl State {
         let renewal = self.meta.pool_renewal?;
         let cause = renewal.missed?;
         // A member that keeps its place during maintenance or a suspension gets no traffic, so its age does not matter.
-        let all_are_old = renewal.is_interrupted || !self.has_level(FeatureLevel::SEVEN);
-        let is_old = |member: &Member| all_are_old || member.profile.listing().is_some_and(|listing| listing.is_old);
-        if !self.members.values().any(|member| self.is_in_pool(member) && is_old(member)) {
+        if !self.members.values().any(|member| self.is_in_pool(member) && self.is_old_in_pool(member)) {
             return None;
         }
         Some(OldPool { since: renewal.round, since_ms: renewal.settled_ms, cause })
@@ -225,7 +230,7 @@ impl State {
                 | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
                 | Finding::Gone
-                | Finding::NoResult => data.listing.or(data.withdrawn),
+                | Finding::NoResult => data.last_place(),
             };
             let listing = match finding {
                 // A few steady members must not get the traffic of many.

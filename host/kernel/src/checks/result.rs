@@ -174,7 +174,7 @@ macro_rules! host_reasons {
 host_reasons! {
     2001 NoService Failed "no_service" "the node declares no service; set `service.port` in its config";
     2002 PortNotAllowed Failed "port_not_allowed" "the super does not check port {number}; use another, or ask the operator";
-    2003 EndpointTaken Failed "endpoint_taken" "another member has the same address and port";
+    2003 EndpointTaken Failed "endpoint_taken" "another node has the same address and port";
     2004 Refused Failed "refused" "connection refused on port {number}";
     2005 Unreachable Failed "unreachable" "the address is unreachable";
     2006 Timeout Failed "timeout" "no complete reply within {micros}";
@@ -208,6 +208,12 @@ host_reasons! {
 impl HostReason {
     pub fn from_code(code: u16) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.code() == code)
+    }
+
+    /// Whether another certificate authority can cure it. The signature is wrong if an authority was created again with
+    /// the same name.
+    pub const fn lacks_authority(self) -> bool {
+        matches!(self, Self::CertificateUntrusted | Self::CertificateSignature | Self::NoAuthorities)
     }
 
     /// The verdict with a value: the port for `PortNotAllowed` and `Refused`, the limit in µs for `Timeout`.

@@ -338,7 +338,12 @@ impl ServiceData {
         if self.failure.is_some() {
             return Some(false);
         }
-        self.listing.or(self.withdrawn).map(|_| true)
+        self.last_place().map(|_| true)
+    }
+
+    /// Its place in the pool, or else the one that it has lost.
+    pub(crate) fn last_place(&self) -> Option<Listing> {
+        self.listing.or(self.withdrawn)
     }
 }
 

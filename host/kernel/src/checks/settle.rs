@@ -78,7 +78,7 @@ impl State {
                 let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
                 member.hot.passed_by = passes.fold(0, |seats, (seat, _)| seats | bit(seat));
                 if matches!(data.approved, Some(Endpoint { host: Host::Name(_), .. })) && data.since < checks.base {
-                    resolved = passed_address(checks, at, resolved);
+                    resolved = resolved_address(checks, at, resolved);
                 }
                 // A service that passes only now and then would otherwise never get a strike.
                 if Damping::is_steady(data.damping, &self.meta.settings, report.round) {
@@ -153,7 +153,7 @@ impl State {
 
 /// The address to publish for a name that has passed. A super reports one only if it differs from `known`. That stays while it
 /// passes at any super, so that load balancers are not reloaded for a name that leads each super elsewhere.
-fn passed_address(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
+fn resolved_address(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
     let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
     let addresses = passes.filter_map(|(seat, _)| checks.address_of(seat, at).or(known));
     addresses.min_by_key(|ip| (matches!(ip, Ip::V6(_)), Some(*ip) != known))

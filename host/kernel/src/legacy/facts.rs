@@ -23,8 +23,7 @@ pub(crate) fn of_member(state: &State, member: &Member) -> RoundFacts {
 
 pub(crate) fn of_record(record: &RoundRecord, member: MemberNumber) -> Option<RoundFacts> {
     let code = record.presence.get(record.members.binary_search(&member).ok()?)?;
-    let has_failed_check = record.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&member).is_ok());
-    Some(of_presence(Presence::from_code(*code), has_failed_check, record.guard_result.is_suspect()))
+    Some(of_presence(Presence::from_code(*code), record.has_failed_check(member), record.guard_result.is_suspect()))
 }
 
 pub(crate) fn network_of_record(record: &RoundRecord) -> ConditionCounts {

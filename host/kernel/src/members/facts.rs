@@ -49,6 +49,11 @@ impl RoundRecord {
         self.members.binary_search(&member).ok().map(|_| RoundFacts::SERVED)
     }
 
+    /// Whether a member failed a check that counted in this round.
+    pub fn has_failed_check(&self, member: MemberNumber) -> bool {
+        self.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&member).is_ok())
+    }
+
     /// The members of the network by their condition in this round.
     pub fn network_conditions(&self) -> ConditionCounts {
         self.facts.as_ref().map_or_else(|| legacy::facts::network_of_record(self), |recorded| recorded.network)
@@ -91,9 +96,12 @@ impl State {
         Some(member.hot.last_seen.map_or_else(|| legacy::facts::served_ms(self, member), |seen| seen.served_ms))
     }
 
-    /// Whether the health of the network counts a member at a time, ms since 1970. Keys cost nothing, so everybody who
-    /// once tried a node would otherwise lower it for a month.
-    pub fn is_active(&self, node: &NodeId, member: &Member, now_ms: u64) -> bool {
+    /// Whether the health of the network counts a member that has this condition at a time, ms since 1970. Keys cost
+    /// nothing, so everybody who once tried a node would otherwise lower it for a month.
+    pub fn is_active(&self, node: &NodeId, member: &Member, condition: Condition, now_ms: u64) -> bool {
+        if condition == Condition::Up {
+            return true;
+        }
         let Some(served_ms) = self.last_served_ms(member) else { return false };
         now_ms.saturating_sub(served_ms) < LATELY_MS && self.may_return(node, member)
     }
@@ -112,7 +120,6 @@ impl State {
         let mut inactive = ConditionCounts::default();
         let mut queued = Vec::with_capacity(self.queue.len());
         for (node, member) in self.members.iter() {
-            let mut is_active = true;
             let facts = if member.hot.queue_state.is_queued() {
                 self.facts_in_queue(report, queued.len(), member, record.now_ms)
             } else {
@@ -121,9 +128,8 @@ impl State {
             let mut served_ms = record.now_ms;
             if facts.condition != Condition::Up {
                 served_ms = self.last_served_ms(member).unwrap_or(0);
-                is_active = self.is_active(node, member, record.now_ms);
             }
-            if is_active {
+            if self.is_active(node, member, facts.condition, record.now_ms) {
                 recorded.network.add(facts.condition, 1);
             } else if member.hot.last_up > RoundId(0) && self.may_return(node, member) {
                 inactive.add(facts.condition, 1);

@@ -65,7 +65,7 @@ Warning::new(WarningCause::Outdated, text)
             self.slot(Slot::Reward).row.limiting_setting.as_ref().filter(|_| member.hot.queue_state.is_queued());
         let unpaid = unpaid.map(|setting| {
             let text = format!(
-                "members are not paid at present, because the reward policy exceeds the cluster setting {setting}"
+                "nodes are not paid at present, because the reward policy exceeds the cluster setting {setting}"
             );
             Warning::new(WarningCause::Unpaid, text)
         });

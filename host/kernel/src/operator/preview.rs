@@ -109,7 +109,7 @@ impl Preview<'_> {
                 )
             }
         };
-        let paid = pluralize(&queued, "member is", "members are");
+        let paid = pluralize(&queued, "node is", "nodes are");
         let text = format!("A round takes {next} instead of {now}, and {paid} paid once a round.{bans}");
         self.add("round.interval_ms", queued, text);
     }
@@ -122,7 +122,7 @@ impl Preview<'_> {
             return;
         }
         let text = format!(
-            "{slow} of {} members took longer than {next} ms for their last answer. They would miss their pings and be banned.",
+            "{slow} of {} nodes took longer than {next} ms for their last answer. They would miss their pings and be banned.",
             self.queued()
         );
         let changes_timeout = self.now.ping_timeout_ms != self.next.ping_timeout_ms;
@@ -136,10 +136,10 @@ impl Preview<'_> {
             return;
         }
         let slot = &self.state.slot(Slot::Check).row;
-        if slot.scheduled.map_or(slot.active, |next| next.policy).is_none() {
+        if slot.target().is_none() {
             let loss = if next == CheckMode::Enforce { "up or paid" } else { "checked" };
             let text =
-                format!("The slot `check` is empty, so no member would be {loss}. Stage and activate a check first.");
+                format!("The slot `check` is empty, so no node would be {loss}. Stage and activate a check first.");
             return self.add("checks.mode", queued, text);
         }
         if next != CheckMode::Enforce {
@@ -169,9 +169,9 @@ impl Preview<'_> {
         };
         let loss = match hit {
             0 => String::new(),
-            _ => format!("{hit} of {queued} members {verb} no longer be up: {}.", parts.join(", ")),
+            _ => format!("{hit} of {queued} nodes {verb} no longer be up: {}.", parts.join(", ")),
         };
-        let pay = if has_passed { "" } else { " Nobody is paid until a member passes." };
+        let pay = if has_passed { "" } else { " Nobody is paid until a node passes." };
         self.add("checks.mode", hit, format!("{loss}{pay}{advice}").trim_start().into());
     }
 
@@ -204,7 +204,7 @@ impl Preview<'_> {
                 let round = self.state.first_round_with(next);
                 let (queued, versions) = (self.queued().max(excluded), versions.join(", "));
                 let (speak, are) = if excluded == 1 { ("speaks", "is") } else { ("speak", "are") };
-                format!("{excluded} of {queued} members {speak} {versions} and {are} excluded from round {round} on. ")
+                format!("{excluded} of {queued} nodes {speak} {versions} and {are} excluded from round {round} on. ")
             }
         };
         if !next.accepts(ours) {
@@ -216,7 +216,7 @@ impl Preview<'_> {
     fn check_ports(&mut self) {
         let queued = self.queued();
         if queued > 0 && self.next.requires_declared_port() && !self.now.requires_declared_port() {
-            let text = "Members must connect from the port that they declare. One behind a router that rewrites ports is refused when it connects again.";
+            let text = "Nodes must connect from the port that they declare. One behind a router that rewrites ports is refused when it connects again.";
             self.add("round.require_declared_port", queued, text.into());
         }
     }
@@ -231,8 +231,8 @@ impl Preview<'_> {
         let queued = state.count_members(|member| rule.next_state(&member.hot) == QueueState::Queued);
         if queued > limit {
             let text = format!(
-                "The queue has {} and this limit is {limit}. Nobody can join, and a member that leaves or is banned cannot return.",
-                pluralize(&queued, "member", "members")
+                "The queue has {} and this limit is {limit}. Nobody can join, and a node that leaves or is banned cannot return.",
+                pluralize(&queued, "node", "nodes")
             );
             self.add("guardrails.members", queued - limit, text);
         }
@@ -255,7 +255,7 @@ impl Preview<'_> {
             let text = format!(
                 "{} more than {}, {members} in all. Nobody else can join or move there.",
                 pluralize(&sizes.len(), "network has", "networks have"),
-                pluralize(&limit, "member", "members")
+                pluralize(&limit, "node", "nodes")
             );
             self.add("guardrails.group_members", members, text);
         }
@@ -275,7 +275,7 @@ impl Preview<'_> {
             format!(
                 "The reward policy last asked for {} for {}, and this limit allows {limit}",
                 pluralize(&points, "point", "points"),
-                pluralize(&members, "member", "members"),
+                pluralize(&members, "node", "nodes"),
             )
         } else {
             "This limit allows no points".into()
@@ -311,7 +311,7 @@ impl Preview<'_> {
             guardrails::LIMITS.iter().filter(|(kind, _)| !matches!(kind, FaultKind::Points | FaultKind::Fuel))
         {
             if self.is_lower(name) && self.next.number(name) < Some(guardrails::highest_limit(name, None)) {
-                let text = "A policy that exceeds this limit decides nothing: its members are neither paid nor judged. The default is known to suffice for the built-in policies.";
+                let text = "A policy that exceeds this limit decides nothing: its nodes are neither paid nor judged. The default is known to suffice for the built-in policies.";
                 self.add(name, queued, text.into());
             }
         }

@@ -199,7 +199,7 @@ impl State {
             earned: hot.map_or(Points::ZERO, |hot| hot.earned),
             claimed: hot.map_or(Points::ZERO, |hot| hot.claimed),
             penalties: hot.map_or(Points::ZERO, |hot| hot.penalties),
-            wallet: self.wallets.get(&node).map_or(Points::ZERO, |wallet| wallet.balance),
+            wallet: self.wallet_balance(&node),
         }
     }
 

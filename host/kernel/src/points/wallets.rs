@@ -12,7 +12,7 @@ use crate::{Effects, LedgerLine, LineKind, NodeId, Points, RowWrite, State};
 
 impl State {
     /// The points in the wallet of a key.
-    pub(crate) fn wallet_balance(&self, key: &NodeId) -> Points {
+    pub fn wallet_balance(&self, key: &NodeId) -> Points {
         self.wallets.get(key).map_or(Points::ZERO, |wallet| wallet.balance)
     }
 

@@ -390,7 +390,7 @@ impl State {
         if fee == Points::ZERO {
             return Ok(());
         }
-        let balance = self.wallets.get(&author).map_or(Points::ZERO, |wallet| wallet.balance);
+        let balance = self.wallet_balance(&author);
         let Some(wallet) = self.wallets.get_mut(&author).filter(|_| balance >= fee) else {
             return Err(Rejection::Insufficient { needed: fee, balance });
         };

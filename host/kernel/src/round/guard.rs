@@ -13,6 +13,7 @@
 
 use super::{GuardResult, Report, cause, fact};
 use crate::base::limits::SUSPECT_LAG_DIVISOR;
+use crate::members::Member;
 use crate::{BasisPoints, FeatureLevel, RoundId, Settings, State, Term, legacy};
 
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
@@ -49,13 +50,16 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     result
 }
 
-/// The positions of the members that were up in the last trusted round, and have no maintenance.
+/// Whether a member should answer: it was up in the last trusted round, and has no maintenance in the next `rounds`.
+pub(super) fn is_expected(state: &State, member: &Member, rounds: u64) -> bool {
+    member.hot.trusted_up && !state.expects_maintenance(member, rounds)
+}
+
+/// The positions of the members that [should answer](is_expected) in the next round.
 pub(crate) fn expected_positions(state: &State) -> impl Iterator<Item = usize> {
     let has_baseline = state.meta.trusted > RoundId(0);
     let members = state.queued().map(|(_, member)| member).enumerate();
-    members
-        .filter(move |(_, member)| has_baseline && member.hot.trusted_up && !state.expects_maintenance(member, 1))
-        .map(|(at, _)| at)
+    members.filter(move |(_, member)| has_baseline && is_expected(state, member, 1)).map(|(at, _)| at)
 }
 
 /// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].

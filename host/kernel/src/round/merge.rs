@@ -304,7 +304,7 @@ impl Pings {
 /// One bit for each seat that [expects](super::walk::expected_members) a member to answer. Any other super has nobody
 /// to test its network with, so it does not contradict a super that was cut off.
 fn seats_with_expected_members(state: &State) -> u8 {
-    let expected = state.queued().filter(|(_, member)| member.hot.trusted_up && !state.expects_maintenance(member, 1));
+    let expected = state.queued().filter(|(_, member)| guard::is_expected(state, member, 1));
     expected.fold(0, |seats, (_, member)| seats | member.hot.last_pinged_by)
 }
 

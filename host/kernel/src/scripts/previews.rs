@@ -29,7 +29,7 @@ type Comparison = fn(&World, &mut Random) -> u64;
 #[test]
 fn previews_and_dry_runs_agree_with_what_then_happens() {
     let comparisons: [(&str, Comparison); 6] = [
-        ("forgotten members", compare_forgotten),
+        ("forgotten nodes", compare_forgotten),
         ("shortened bans", compare_bans),
         ("versions", compare_versions),
         ("queue", compare_queue),

@@ -56,7 +56,7 @@ pub struct RestoreHistory {
 impl State {
     /// The ancestors to send to a node that names `cluster`; empty for another id. The node's incarnation may be younger
     /// than the backup, so only the node can find out whether both have an ancestor in common.
-    pub(crate) fn ancestors_for(&self, cluster: &str) -> Vec<Genesis> {
+    pub fn ancestors_for(&self, cluster: &str) -> Vec<Genesis> {
         let named = cluster.parse::<ClusterId>().ok().filter(|named| named.id == self.meta.cluster.id);
         named.map_or_else(Vec::new, |_| self.ancestors().to_vec())
     }

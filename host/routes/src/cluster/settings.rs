@@ -97,10 +97,7 @@ pub async fn preview(
         let warnings = setting_warnings(state, &changes)?;
         let enforces = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
         let note = (enforces && warnings.is_empty()).then(|| {
-            format!(
-                "0 of {} members would no longer be up: all that are up passed their last check.",
-                state.queue.len()
-            )
+            format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
         });
         Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
     };

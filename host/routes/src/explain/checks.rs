@@ -3,7 +3,6 @@
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
 use kernel::Standing;
-use kernel::checks::CheckMode;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
 use kernel::settlement::grounds::PingResult;
 
@@ -11,9 +10,8 @@ use super::sentences::policy_sentence;
 use super::spans::Sentence;
 use super::{Background, listed};
 
-/// Whether a failed check made the member down. That of a listed member does so in any mode.
 pub(super) fn is_enforced(checks: Option<&MemberChecks>, is_listed: bool) -> bool {
-    checks.is_some_and(|checks| is_listed || checks.mode == CheckMode::Enforce.name())
+    checks.is_some_and(|checks| checks.is_enforced(is_listed))
 }
 
 /// Whether the member answered a ping in a round with checks. Its presence alone does not tell.
@@ -60,7 +58,7 @@ pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> 
         Passed => checks.round != explanation.round,
         Failed => explanation.cause.is_none() || standing == Standing::Good && checks.round != explanation.round,
         // The first line has the reason of enforced checks.
-        Unknown => !is_enforced(Some(checks), now.list.is_some()) || checks.supers.len() > 1,
+        Unknown => !checks.is_enforced(now.list.is_some()) || checks.supers.len() > 1,
     };
     if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
@@ -117,7 +115,7 @@ fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: 
             "One passed check is enough to pass. A wrong reply at another super can still keep it out of the pool.",
         ),
         Failed if is_spared_by_earlier_rules => Some("The failure gave no strike, by the rules of an earlier release."),
-        Failed if !is_enforced(Some(checks), was_listed) => Some(
+        Failed if !checks.is_enforced(was_listed) => Some(
             "Checks were only observed, so the failure did not make the node down. It would if the operator enforced \
              them, and policies can read the result already.",
         ),

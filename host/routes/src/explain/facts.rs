@@ -3,6 +3,7 @@
 use api::view::MemberChecks;
 use api::view::explanation::{Explanation, RoundExcuse, Situation};
 use kernel::Standing;
+use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation};
 
 use super::spans::Sentence;
@@ -29,6 +30,11 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
         text.push(excuse_end(excuse));
     }
     text
+}
+
+/// Whether the [`opening`] gives the excuse of the last round.
+pub(super) fn names_excuse(now: &Situation, background: &Background) -> bool {
+    now.excuse.is_some() && now.expelled.is_none() && listed::why_unchecked("", now, background).is_none()
 }
 
 fn with_last_service(first: String, now: &Situation) -> Sentence {
@@ -58,6 +64,17 @@ fn without_cause(name: &str, explanation: &Explanation, background: &Background)
 
 pub(super) fn excuse_reason(round: u64, excuse: &RoundExcuse) -> Sentence {
     format!("Round {round} is excused ({}), because {}.", excuse.kind, excuse.reason).into()
+}
+
+/// Why earlier failed checks gave no strike. The excuse of the explained round has its own sentence.
+pub(super) fn earlier_excuses(background: &Background) -> Vec<Sentence> {
+    let is_named = |kind: &ExcuseKind| background.in_round.is_some_and(|facts| facts.has_excuse(*kind));
+    let sentence = |kind: ExcuseKind| {
+        let count = background.recent_excuses.iter().filter(|other| **other == kind).count();
+        let were = if count == 1 { "was" } else { "were" };
+        (count > 0).then(|| format!("{count} of them {were} excused ({kind}), because {}.", kind.reason()).into())
+    };
+    ExcuseKind::ALL.into_iter().filter(|kind| kind.is_for_checks() && !is_named(kind)).filter_map(sentence).collect()
 }
 
 fn excuse_end(excuse: &RoundExcuse) -> Sentence {

@@ -141,11 +141,15 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         let rare: String = rare.into_iter().filter(|(mark, _)| strip.contains(*mark)).map(|(_, text)| text).collect();
         let legend = format!("+ up, x down,{rare} . not observed");
         text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
+        text.extend(facts::earlier_excuses(background));
     }
     if let Some(all) = &explanation.summary {
         text.push(
-            format!("All nodes, as the policies got them: {} up, {} down, {} unknown.", all.up, all.down, all.unknown)
-                .into(),
+            format!(
+                "All nodes, as the policies got them: {} up, {} down, {} unknown (not observed, or excused).",
+                all.up, all.down, all.unknown
+            )
+            .into(),
         );
     }
     text
@@ -173,18 +177,7 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         let causes = cause_words(background.causes, is_enforced(explanation, background));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
-    // Other sentences say more exactly why a round was suspect, and why a node left that said no goodbye.
-    let excuse = explanation.excuse.as_ref().filter(|excuse| match ExcuseKind::parse(&excuse.kind) {
-        Some(ExcuseKind::SuspectRound) => false,
-        Some(ExcuseKind::Leaving) => matches!(departure(explanation, background), Departure::Goodbye),
-        Some(_) | None => true,
-    });
-    let has_no_result = excuse.is_some_and(|excuse| excuse.kind == ExcuseKind::NoResult.name());
-    if background.was_listed && has_no_result && explanation.check_policy.is_none() {
-        text.push(format!("Round {} gave no strike, because no super checked the service.", explanation.round).into());
-    } else {
-        text.extend(excuse.map(|excuse| facts::excuse_reason(explanation.round, excuse)));
-    }
+    text.extend(excuse(explanation, background));
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
     let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
     if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
@@ -214,6 +207,33 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(address.map(|address| Sentence::from("Payouts assign its earned points to ").code(address).text(".")));
     let paid_out = Some(explanation.now.paid_out).filter(|points| *points > 0);
     text.extend(paid_out.map(|points| Sentence::from(format!("Payouts have paid {points} of its points so far."))));
+    text
+}
+
+/// The excuse of the explained round, and what the policies saw because of it.
+fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let (Some(excuse), round) = (&explanation.excuse, explanation.round) else { return Vec::new() };
+    let kind = ExcuseKind::parse(&excuse.kind);
+    // Other sentences say more exactly why a round was suspect, and why a node left that said no goodbye.
+    let is_goodbye = matches!(departure(explanation, background), Departure::Goodbye);
+    if kind == Some(ExcuseKind::SuspectRound) || kind == Some(ExcuseKind::Leaving) && !is_goodbye {
+        return Vec::new();
+    }
+    if background.was_listed && kind == Some(ExcuseKind::NoResult) && explanation.check_policy.is_none() {
+        return vec![format!("Round {round} gave no strike, because no super checked the service.").into()];
+    }
+    let mut text = Vec::new();
+    let is_in_opening = round == explanation.now.round && facts::names_excuse(&explanation.now, background);
+    if !is_in_opening {
+        text.push(facts::excuse_reason(round, excuse));
+    }
+    let is_trusted = explanation.summary.as_ref().is_some_and(|summary| !summary.suspect);
+    if is_trusted && explanation.seen.as_ref().is_some_and(|seen| seen.presence.is_none()) {
+        let kind = &excuse.kind;
+        text.push(
+            format!("Because of the excuse ({kind}), the policies were told that the node was not observed.").into(),
+        );
+    }
     text
 }
 

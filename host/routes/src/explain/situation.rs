@@ -39,7 +39,12 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         return vec![expelled.text(because(reason.as_ref())), consequence.into()];
     }
     let mut text = facts::opening(&name, explanation, background);
-    text.push(format!("{name} is {}", standing_because(&now.standing, now.reason.as_ref())).into());
+    let standing = standing_because(&now.standing, now.reason.as_ref());
+    if background.standing == Standing::Good && facts::names_excuse(now, background) {
+        text.push(format!("Meanwhile, {name} stays {standing}").into());
+    } else {
+        text.push(format!("{name} is {standing}").into());
+    }
     text.extend(consequence(now, background.standing));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
     text.extend(now.refused.as_ref().map(|limit| {

@@ -7,6 +7,7 @@ use kernel::checks::report::CheckReport;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
+use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, Hits};
@@ -35,6 +36,8 @@ pub(super) struct StoredRound {
     /// The move that a guardrail held in the last settled round.
     pub last_held: Option<Standing>,
     pub recent: Vec<RecentRound>,
+    /// The excuse of each recent round in which the member was down and had one.
+    pub recent_excuses: Vec<ExcuseKind>,
     pub last_up: RoundId,
     pub moves: Vec<Move>,
     pub others: Option<(Hits, Vec<Move>)>,
@@ -94,7 +97,9 @@ impl StoredRound {
         }
         let last_exceptions =
             if round == settled { exceptions.clone() } else { exceptions_in(store.round(settled)?.as_ref(), &numbers) };
-        let recent = read_recent(store, &numbers, round)?;
+        let recent_facts = read_recent(store, &numbers, round)?;
+        let recent: Vec<_> = recent_facts.iter().map(|facts| facts.map_or(RecentRound::Out, RecentRound::of)).collect();
+        let down = recent_facts.iter().flatten().filter(|facts| facts.condition == Condition::Down);
         let seen_up =
             recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
@@ -124,6 +129,7 @@ impl StoredRound {
             last_held: last_exceptions.into_iter().find_map(Exception::held_standing),
             last_up: last_ups.filter(|up| *up <= round).max().unwrap_or_default(),
             recent,
+            recent_excuses: down.filter_map(|facts| Some(facts.excuse?.kind)).collect(),
             moves,
             others,
             ban_rounds: ban_rounds.collect::<BTreeSet<_>>().into_iter().collect(),
@@ -297,11 +303,11 @@ impl RecentRound {
     }
 }
 
-fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<RecentRound>, StoreError> {
+fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<Option<RoundFacts>>, StoreError> {
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
         let Some(record) = store.round(RoundId(round))? else { break };
-        recent.push(facts_in(&record, numbers).map_or(RecentRound::Out, RecentRound::of));
+        recent.push(facts_in(&record, numbers));
     }
     recent.reverse();
     Ok(recent)

@@ -76,17 +76,11 @@ fn state_field(node: &NodeId, member: &Member, state: &Cluster) -> (&'static str
     if member.is_dropped() {
         return ("dropped", YELLOW);
     }
-    if state.enters_from_list(node, member) {
-        return ("unknown", YELLOW);
+    // The standing stays `banned` until the member connects again.
+    if member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over) {
+        return ("banned", RED);
     }
-    let condition = state.facts_of(member).condition;
-    match member.ban(state.meta.settled) {
-        Some(ban) if !ban.is_over => return ("banned", RED),
-        // The standing stays `banned` until the member connects again.
-        Some(_) if condition == Condition::Out => return ("down", RED),
-        Some(_) | None => {}
-    }
-    match condition {
+    match state.facts_of(member).condition {
         Condition::Up if member.hot.standing == Standing::Suspended => ("suspended", RED),
         Condition::Up => ("up", GREEN),
         Condition::Down => ("down", RED),

@@ -34,8 +34,7 @@ pub async fn member_summary(
     };
     let ((has_leader, now_ms), pool) = (leader_and_time(&app.part), app.caches.pool.clone());
     let finish = move |Tally { summary, members, .. }: Tally, state: &Cluster| {
-        let has_check = state.check_mode() != CheckMode::Off && state.active(Slot::Check).is_some();
-        let pool = has_check.then(|| PoolHealth {
+        let pool = state.running_check().map(|_| PoolHealth {
             size: pool.of(state).len() as u64,
             old: OldPoolView::of(state).map(|old| old.reason),
             is_enforced: state.check_mode() == CheckMode::Enforce,

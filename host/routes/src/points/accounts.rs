@@ -62,5 +62,5 @@ pub async fn account(
 
 /// The error for a key without an account.
 pub fn unknown_account(key: &NodeId) -> Problem {
-    Problem::new(Code::UnknownAccount, format!("{key} is not a member and has no wallet"))
+    Problem::new(Code::UnknownAccount, format!("{key} belongs to no node and has no wallet"))
 }

@@ -11,7 +11,6 @@ use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
 use store::{Seek, Store, StoreError};
-use supernode::incident::has_failed_check;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
@@ -193,7 +192,7 @@ pub async fn node_rounds(
                 condition: facts.map_or(Condition::Out, |facts| facts.condition).name(),
                 observation: facts.map(|facts| facts.observation.name()),
                 presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
-                failed_check: has_failed_check(&record, number),
+                failed_check: record.has_failed_check(number),
                 points: at.and_then(|at| record.points.get(at).copied()),
             });
         }

@@ -4,10 +4,22 @@
 
 use api::view::{Alert, AlertCode, FailureView};
 use kernel::policies::decide::Slot;
+use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, State};
 
 use super::Health;
-use crate::checks::health::SUSPECT_HINT;
+
+/// The advice for suspect rounds in which most checks fail.
+const FAILED_CHECKS_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
+    of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
+    check`; if the services are really broken, `pingward rounds accept`";
+
+/// A series of suspect rounds that is too long.
+#[derive(Clone, Copy, Debug)]
+pub struct SuspectRounds {
+    count: u32,
+    hint: &'static str,
+}
 
 /// The report of a super or validator that it cannot run a policy.
 #[derive(Clone, Debug)]
@@ -31,8 +43,21 @@ pub struct FailingPolicy {
     limit: Option<String>,
 }
 
-pub(super) fn suspect_rounds(state: &State) -> Option<u32> {
-    Some(state.meta.suspect_rounds).filter(|rounds| u64::from(*rounds) >= state.meta.settings.suspect_rounds)
+pub(super) fn suspect_rounds(state: &State) -> Option<SuspectRounds> {
+    let count = state.meta.suspect_rounds;
+    (u64::from(count) >= state.meta.settings.suspect_rounds).then(|| {
+        let hint = failed_checks_hint(state).unwrap_or(
+            "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`",
+        );
+        SuspectRounds { count, hint }
+    })
+}
+
+/// The advice for a suspect round; `None` unless more members failed a check that counts than served, and than were silent.
+pub(crate) fn failed_checks_hint(state: &State) -> Option<&'static str> {
+    let count = |wanted| state.queued().filter(|(_, member)| state.facts_of(member).observation == wanted).count();
+    let silent = count(Observation::NoAnswer) + count(Observation::NotSeen);
+    (count(Observation::FailedCheck) > count(Observation::Served).max(silent)).then_some(FAILED_CHECKS_HINT)
 }
 
 pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<UnreadyPolicy> {
@@ -90,13 +115,8 @@ impl FailingPolicy {
 
 impl Health {
     pub(super) fn decision_alerts(&self) -> Vec<Alert> {
-        let suspect = self.suspect_rounds.map(|rounds| {
-            let summary = format!("the last {rounds} rounds were suspect, so nodes that are down are not judged");
-            let hint = if self.checks.mostly_fails() {
-                SUSPECT_HINT
-            } else {
-                "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
-            };
+        let suspect = self.suspect_rounds.map(|SuspectRounds { count, hint }| {
+            let summary = format!("the last {count} rounds were suspect, so nodes that are down are not judged");
             AlertCode::RoundsSuspect.alert(summary, hint)
         });
         let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
@@ -111,8 +131,11 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
+    use kernel::members::QueueState;
+    use kernel::members::facts::LastSeen;
     use kernel::policies::PolicyFailure;
     use kernel::policies::decide::FaultKind;
+    use kernel::round::facts::RoundFacts;
     use kernel::testing::{self, PolicyUpload};
     use kernel::{Command, LogIndex, RoundId, Seat, Settings, Unready};
 
@@ -137,6 +160,21 @@ mod tests {
         assert_eq!(alerts(&state), []);
         state.meta.suspect_rounds = 3;
         assert_eq!(alerts(&state)[0].code, "rounds_suspect");
+    }
+
+    #[test]
+    fn the_advice_for_suspect_rounds_names_checks_only_if_most_members_fail_them() {
+        let mut state = crate::test_cluster::TestCluster::new(Settings::default(), 3).state;
+        state.meta.suspect_rounds = 3;
+        for (observation, names_checks) in [(Observation::FailedCheck, true), (Observation::NotSeen, false)] {
+            let facts = RoundFacts { observation, ..RoundFacts::default() };
+            for member in state.members.values_mut() {
+                member.hot.queue_state = QueueState::Queued;
+                member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
+            }
+            state.queue = state.members.keys().copied().collect();
+            assert_eq!(alerts(&state)[0].hint == FAILED_CHECKS_HINT, names_checks);
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use raft::Member;
 use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
-use super::decisions::{FailingPolicy, UnreadyPolicy};
+use super::decisions::{FailingPolicy, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
 use crate::checks::health::CheckHealth;
@@ -52,7 +52,7 @@ pub struct Health {
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
-    pub suspect_rounds: Option<u32>,
+    pub suspect_rounds: Option<SuspectRounds>,
     /// Active and scheduled policies that a super or validator cannot run.
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.

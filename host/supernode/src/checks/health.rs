@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use api::view::{Alert, AlertCode, OldPoolView};
 use kernel::base::format::pluralize;
 use kernel::checks::CheckMode;
-use kernel::checks::failure::CommonCause;
 use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
@@ -37,19 +36,12 @@ pub(crate) const ROUND_ALERTS: [AlertCode; 6] = [
     AlertCode::PoolOld,
 ];
 
-/// The advice for suspect rounds in which most checks fail.
-pub(crate) const SUSPECT_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
-    of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
-    check`; if the services are really broken, `pingward rounds accept`";
-
 const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
 
 /// The condition of the cluster's checks.
 #[derive(Clone, Debug, Default)]
 pub struct CheckHealth {
     mode: CheckMode,
-    /// Whether the queue has listed members. Their checks count also while checks are only observed.
-    has_listed: bool,
     /// Members by merged outcome in the last round, in the order of [`OUTCOMES`].
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
@@ -85,7 +77,7 @@ impl CheckWatch {
             (!has_component && has_begun).then(|| no_component(mode))
         };
         let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
-        CheckHealth { mode, has_listed: listed > 0, members: self.members, pool_members: self.pool_members, alerts }
+        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
     }
 
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
@@ -160,7 +152,7 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
         (HostReason::WrongClock, "`pingward status` on that super shows which time is wrong"),
         (HostReason::Inconclusive, "check the load of that super's uplink, and its clock"),
         (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
-        (HostReason::NoAuthorities, "install `ca-certificates` on that super or set SSL_CERT_FILE, and restart it"),
+        (HostReason::NoAuthorities, "install `ca-certificates` on that super, or restart it with SSL_CERT_FILE"),
     ];
     let cure = match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
         Some((_, cure)) => cure,
@@ -233,8 +225,8 @@ fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound
 
 /// A member that only catches up after a common cause is excused too, but then the operator has nothing to repair.
 fn shows_common_cause(member: &Member, state: &State) -> bool {
-    let cause = member.profile.service.as_deref().and_then(|service| service.failure?.cause);
-    matches!(cause, Some(CommonCause::Showing { .. })) && state.facts_of(member).has_excuse(ExcuseKind::CommonCause)
+    let failure = member.profile.service.as_deref().and_then(|service| service.failure);
+    failure.is_some_and(|failure| failure.is_shared()) && state.facts_of(member).has_excuse(ExcuseKind::CommonCause)
 }
 
 /// The end of a summary with the text of the commonest reason; empty if the verdict has none.
@@ -281,12 +273,6 @@ fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
 }
 
 impl CheckHealth {
-    /// Whether checks decide who is up, and more members failed than passed in the last round.
-    pub fn mostly_fails(&self) -> bool {
-        (self.mode == CheckMode::Enforce || self.has_listed)
-            && self.members.is_some_and(|[passed, failed, _]| failed > passed)
-    }
-
     pub fn add_to(&self, series: &mut Series) {
         let modes = CheckMode::NAMES.map(|name| (name, usize::from(name == self.mode.name())));
         series.add("checks_mode", "1 for the value of the setting checks.mode", gauges("mode", modes));

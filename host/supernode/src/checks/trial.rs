@@ -56,7 +56,7 @@ impl Trials {
         let group = &self.checker.inner.parts.group;
         group.read(|state| state.check_key(&node)).map_err(|error| Status::permission_denied(error.to_string()))?;
         if !group.read(|state| state.members.get(&node).is_some()) {
-            return Err(Status::permission_denied("supers check only members; start the node, so that it joins"));
+            return Err(Status::permission_denied("supers check only nodes that have joined; start the node"));
         }
         let _permit = self.running.try_acquire().map_err(|_| Status::resource_exhausted("the super is busy; retry"))?;
         self.limit.lock().admit(node, Instant::now())?;

@@ -84,9 +84,7 @@ impl RecordsService {
         let (cluster, directory) = self.group.read(|state| (state.meta.cluster.clone(), Directory::of(state, now_ms)));
         let named = &request.get_ref().cluster;
         // A node of another incarnation needs the directory to learn that the cluster was restored.
-        let may_follow = !directory.ancestors.is_empty()
-            && named.parse::<kernel::ClusterId>().is_ok_and(|named| named.id == cluster.id);
-        if !same_cluster(named, &cluster) && !may_follow {
+        if !same_cluster(named, &cluster) && self.group.read(|state| state.ancestors_for(named).is_empty()) {
             return Err(Status::failed_precondition(format!("this super belongs to {cluster}")));
         }
         if let Some(about) = request.into_inner().about {

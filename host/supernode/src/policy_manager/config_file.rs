@@ -11,7 +11,7 @@ use config::{Component, Config, PolicySource, builtin};
 use kernel::policies::decide::Slot;
 use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, SettingChange, State};
 
-use super::pending::{PendingChange, target};
+use super::pending::PendingChange;
 use super::staging::digest_of;
 use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection};
 
@@ -282,13 +282,13 @@ impl PolicyManager {
 fn differs_from_stored_file(state: &State, slot: Slot, source: &PolicySource, file: Digest) -> bool {
     let row = &state.slot(slot).row;
     let Some(stored) = row.file_policy else { return true };
-    let is_current = row.active == Some(stored) || target(state, slot) == Some(stored);
+    let is_current = row.active == Some(stored) || state.slot(slot).row.target() == Some(stored);
     // A new version of a builtin is no edit of the file. It replaces the old version, but not an operator's choice.
     stored != file && (is_current || !is_earlier_version(stored, source))
 }
 
 fn compare_policy(state: &State, slot: Slot, file: Digest) -> ProposalResult {
-    if target(state, slot) == Some(file) {
+    if state.slot(slot).row.target() == Some(file) {
         ProposalResult::Unchanged { policy: file }
     } else {
         ProposalResult::OverriddenByCluster { file, active: state.slot(slot).row.active }

@@ -41,21 +41,16 @@ pub(super) struct PendingChange {
     rejected_in: Option<RoundId>,
 }
 
-/// The policy that is scheduled, or else active.
-pub(super) fn target(state: &State, slot: Slot) -> Option<Digest> {
-    let row = &state.slot(slot).row;
-    row.scheduled.map_or(row.active, |scheduled| scheduled.policy)
-}
-
 impl PendingChange {
     pub fn new(state: &State, slot: Slot, source: &PolicySource, bytes: Arc<[u8]>, by: AuthMethod) -> Self {
-        let (policy, replaces) = (digest_of(&bytes, &source.config), target(state, slot));
+        let (policy, replaces) = (digest_of(&bytes, &source.config), state.slot(slot).row.target());
         Self { slot, policy, source: source.clone(), bytes, by, replaces, obstacle: None, rejected_in: None }
     }
 
     /// The result if the state leaves nothing to propose; `None` = the policy must be staged or activated.
     fn result_in(&mut self, state: &State) -> Option<ProposalResult> {
-        let (row, target) = (&state.slot(self.slot).row, target(state, self.slot));
+        let row = &state.slot(self.slot).row;
+        let target = row.target();
         if target == Some(self.policy) {
             return Some(ProposalResult::Unchanged { policy: self.policy });
         }

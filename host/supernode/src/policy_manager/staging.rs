@@ -240,14 +240,14 @@ impl PolicyManager {
 pub fn describe_memory_reset(memory_empty: u64, strikes_reset: u64) -> String {
     let memory = match memory_empty {
         0 => "memory is preserved".to_owned(),
-        empty => format!("memory of {} starts empty", pluralize(&empty, "member", "members")),
+        empty => format!("memory of {} starts empty", pluralize(&empty, "node", "nodes")),
     };
     match strikes_reset {
         0 => memory,
         count => format!(
             "{memory}; strikes of {} start at 0 or at this policy's saved values, because each policy counts its own \
              strikes",
-            pluralize(&count, "member", "members")
+            pluralize(&count, "node", "nodes")
         ),
     }
 }

@@ -29,8 +29,8 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// Predicts why the cluster would reject the activation, which keeps futile attempts out of the log. `None` if it
-    /// would accept it, or if the policy is not staged.
+    /// Why the activation must wait, which keeps futile attempts out of the log. `None` if the cluster would accept it,
+    /// or if the policy is not staged. It also lets an automatic return take effect first.
     pub(super) fn of(state: &State, slot: Slot, policy: Digest) -> Option<Self> {
         match state.check_ready(slot, policy) {
             Ok(()) => state.slot(slot).row.scheduled.filter(|next| next.is_rollback).map(|_| Self::AutomaticReturn),

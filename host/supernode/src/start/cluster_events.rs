@@ -11,7 +11,7 @@ use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::checks::health::SUSPECT_HINT;
+use crate::alerts::failed_checks_hint;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 
@@ -40,7 +40,7 @@ pub(super) async fn publish_cluster_events(
                         round = round.0,
                         causes = causes_text,
                         "{rounds} suspect rounds in a row: {}",
-                        suspect_hint(causes)
+                        group.read(failed_checks_hint).unwrap_or(suspect_hint(causes))
                     );
                 }
                 if group.read(|state| is_first_setup(&event, state)) {
@@ -150,7 +150,7 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
 /// A remedy for suspect rounds, by the cause of the last one.
 const fn suspect_hint(causes: u8) -> &'static str {
     if causes & cause::CHECKS != 0 {
-        SUSPECT_HINT
+        "most checks of one super fail. Check its clock and its firewall"
     } else if causes & cause::MISSING != 0 {
         "many nodes are missing. If they are really gone, run `pingward rounds accept`"
     } else if causes & cause::LAG != 0 {

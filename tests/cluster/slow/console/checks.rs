@@ -61,7 +61,7 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.confirm("checks.mode: off → observe", "look first");
     tab.see(".steps", "1 passed, 1 failed");
     // The preview counts only the results of trusted rounds, and it does not change while it is open.
-    let count = "1 of 2 members would no longer be up: 1 failed its last check";
+    let count = "1 of 2 nodes would no longer be up: 1 failed its last check";
     until(count, || {
         tab.click(".steps button", "Enforce…");
         if preview_notice(&mut tab).contains(count) {

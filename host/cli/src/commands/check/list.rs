@@ -21,7 +21,7 @@ use net::cluster_time::system_time_ms;
 use probe::Prober;
 use serde_json::{Value, json};
 
-use super::report::redirect_target;
+use super::report::{redirect_target, result_json};
 use super::url::{default_component, own_transport};
 use super::{admit, finish_call, random_seed};
 use crate::list_file::{ListFile, SkippedLines};
@@ -164,21 +164,9 @@ fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
     columns.text("") + &skipped.text() + &sentence(&summary, 2)
 }
 
-/// The fields of a result have the names that they have in the API.
 fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
     let result = |Row { line, url, view, address, redirect, .. }: &Row| {
-        json!({
-            "line": line,
-            "url": url,
-            "outcome": view.outcome,
-            "reason_code": view.reason_code,
-            "reason": view.reason,
-            "text": view.text,
-            "value": view.value,
-            "duration_us": view.duration_us,
-            "address": address,
-            "redirect": redirect,
-        })
+        result_json(view, json!({ "line": line, "url": url, "address": address, "redirect": redirect }))
     };
     json!({
         "passed": count(rows, CheckOutcome::Passed),

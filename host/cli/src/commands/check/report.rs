@@ -28,15 +28,30 @@ pub struct Report {
     pub verdict: Verdict,
 }
 
+/// A result with the names that its fields have in the API, and with the fields of `more`.
+pub(super) fn result_json(view: &CheckView, more: Value) -> Value {
+    let mut all = json!({
+        "outcome": view.outcome,
+        "reason_code": view.reason_code,
+        "reason": view.reason,
+        "text": view.text,
+        "value": view.value,
+        "duration_us": view.duration_us,
+    });
+    if let (Value::Object(all), Value::Object(more)) = (&mut all, more) {
+        all.extend(more);
+    }
+    all
+}
+
 impl Report {
     fn view(&self) -> CheckView {
         let result = CheckResult { verdict: self.verdict, duration_us: self.exchange.duration_us };
         CheckView::of(Seat(0), None, result, &self.description.reasons)
     }
 
-    /// The fields of the result have the names that they have in the API.
     pub fn json(&self) -> Value {
-        let (view, request) = (self.view(), &self.request);
+        let request = &self.request;
         let reply = self.exchange.reply.as_ref().ok().map(|reply| {
             json!({
                 "status": Some(reply.status).filter(|status| *status != 0),
@@ -45,13 +60,7 @@ impl Report {
                 "truncated": reply.truncated,
             })
         });
-        json!({
-            "outcome": view.outcome,
-            "reason_code": view.reason_code,
-            "reason": view.reason,
-            "text": view.text,
-            "value": view.value,
-            "duration_us": view.duration_us,
+        let more = json!({
             "address": self.exchange.address,
             "name": self.description.name,
             "version": self.description.version,
@@ -65,7 +74,8 @@ impl Report {
                 "bytes": request.body.len(),
             },
             "reply": reply,
-        })
+        });
+        result_json(&self.view(), more)
     }
 
     pub fn text(&self) -> String {
@@ -105,7 +115,7 @@ impl Report {
             (!is_allowed).then(|| format!("a super checks port {port} only if its `checks.allow_ports` names it"))
         } else if reason == Some(HostReason::CertificateName) {
             Some("--name sets the name for this command".into())
-        } else if matches!(reason, Some(HostReason::CertificateUntrusted | HostReason::NoAuthorities)) {
+        } else if reason.is_some_and(HostReason::lacks_authority) {
             Some(
                 "add a private authority to the system's authorities, here and on the supers. SSL_CERT_FILE replaces them \
                  all, so that file also needs the public ones"

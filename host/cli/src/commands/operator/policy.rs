@@ -16,6 +16,7 @@ use http::Method;
 use kernel::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
+use supernode::policy_manager::describe_memory_reset;
 
 use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use super::approvers::Approvers;
@@ -250,7 +251,8 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
         }
         _ if has_target => {
             let is_reset = answer.memory_empty > 0 || answer.strikes_reset > 0;
-            let memory = if is_reset { format!("; {}", reset_text(answer)) } else { String::new() };
+            let memory = describe_memory_reset(answer.memory_empty, answer.strikes_reset);
+            let memory = if is_reset { format!("; {memory}") } else { String::new() };
             let changes = before.previous.as_ref().map(|policy| diff_lines(&policy.diff)).unwrap_or_default();
             let signers = signers_line(before.previous.as_ref().and_then(|policy| policy.approvals.as_ref()));
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
@@ -261,22 +263,6 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
              `pingward policy activate` brings a policy back"
         ),
     }
-}
-
-/// What members lose in a rollback. A policy that returns gets the memory and strikes that it had saved.
-fn reset_text(answer: &EffectiveFrom) -> String {
-    let members = |count: u64| pluralize(&count, "node", "nodes");
-    let mut parts = Vec::new();
-    if answer.memory_empty > 0 {
-        parts.push(format!("its memory starts empty for {}", members(answer.memory_empty)));
-    }
-    if answer.strikes_reset > 0 {
-        parts.push(format!(
-            "strikes of {} restart at 0 or at this policy's saved values, so their standing may improve",
-            members(answer.strikes_reset)
-        ));
-    }
-    parts.join("; ")
 }
 
 #[cfg(test)]
@@ -325,7 +311,7 @@ ban: staged policy cc: approved by alice, bob
             "the previous ban policy decides from round 9 on: old (d)"
         );
         let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer });
-        assert!(restarted.contains("old (d); strikes of 2 nodes restart at 0"), "{restarted}");
+        assert!(restarted.contains("old (d); memory is preserved; strikes of 2 nodes start at 0"), "{restarted}");
         let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
         assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
     }

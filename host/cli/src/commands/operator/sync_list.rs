@@ -19,13 +19,13 @@ use crate::list_file::{ColumnOptions, ListFile, ReadingOptions, SkippedLines};
 /// Most changes of each kind in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
 
-/// Make the members of a list equal to a file of URLs
+/// Make the nodes of a list equal to a file of URLs
 ///
-/// The supers check a listed member in every round, and its owner needs no follower. The command shows the changes, and
-/// asks before it makes them. A second run changes nothing. A member whose row is gone leaves the pool, and gets its
-/// history back if the row returns. Members that joined with a follower are never changed.
+/// The supers check a listed node in every round, and its owner needs no follower. The command shows the changes, and
+/// asks before it makes them. A second run changes nothing. A node whose row is gone leaves the pool, and gets its
+/// history back if the row returns. Nodes that joined with a follower are never changed.
 ///
-/// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a member when its URL
+/// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a node when its URL
 /// changes, and further columns become public labels. `pingward check --from FILE` tries a file without a cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -47,7 +47,7 @@ pub struct SyncList {
     reading: ReadingOptions,
     #[command(flatten)]
     columns: ColumnOptions,
-    /// Accept a file that is empty, or that drops several members and more than a fifth of the list
+    /// Accept a file that is empty, or that drops several nodes and more than a fifth of the list
     #[arg(long)]
     allow_shrink: bool,
     /// Show all changes, and make none
@@ -164,7 +164,7 @@ fn counts(synced: &ListSynced) -> String {
 }
 
 fn summary(synced: &ListSynced) -> String {
-    let (list, members) = (&synced.list, pluralize(&synced.members, "member", "members"));
+    let (list, members) = (&synced.list, pluralize(&synced.members, "node", "nodes"));
     let line = match (has_changes(synced), synced.dry_run) {
         (false, _) => format!("nothing changed: the list `{list}` has {members}"),
         (true, true) => format!("the list `{list}` would have {members}: {}", counts(synced)),
@@ -205,7 +205,7 @@ change   name  url
 added    a     http://a
 dropped  c     http://c
 and 2 more, which --dry-run shows
-the list `x` would have 3 members: 3 added, 1 dropped
+the list `x` would have 3 nodes: 3 added, 1 dropped
 ",
         );
     }

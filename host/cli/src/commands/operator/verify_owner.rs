@@ -29,19 +29,19 @@ const FILE_BYTES: u32 = 4 << 10;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const HOW_TO_SERVE: &str = "the owner writes the file with `pingward key show owner.key`, and serves it at that URL";
 
-/// Give a listed member the owner whose public key its host serves
+/// Give a listed node the owner whose public key its host serves
 ///
-/// The owner serves the public key at /.well-known/pingward-owner, with the scheme, host and port of the member's URL.
+/// The owner serves the public key at /.well-known/pingward-owner, with the scheme, host and port of the node's URL.
 /// For a service that is not a web server, the file is at port 80 of its host. This command fetches the file from this
 /// machine, follows no redirect, shows the key, and asks.
 ///
-/// From then on the member earns points. An operator can do this only once: afterwards, only that key changes the owner.
+/// From then on the node earns points. An operator can do this only once: afterwards, only that key changes the owner.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes verify mirror.example.org
   pingward nodes verify mirror.example.org --owner 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c")]
 pub struct VerifyOwner {
-    /// The member's name, its key, or at least 8 digits of it
+    /// The node's name, its key, or at least 8 digits of it
     node: String,
     /// The public key that the owner has sent you; the command refuses any other
     #[arg(long, value_name = "KEY", value_parser = public_key)]
@@ -63,7 +63,7 @@ impl VerifyOwner {
         let name = detail.node.name.clone().unwrap_or_else(|| short(&detail.node.node));
         let (Some(_), Some(endpoint)) = (&detail.node.list, &detail.node.endpoint) else {
             let hint = "the owner of a follower sets an owner key with `pingward owner set`";
-            return Err(Failure::new(format!("{name} is not a listed member"), hint));
+            return Err(Failure::new(format!("{name} is not a listed node"), hint));
         };
         let site = Site::of(endpoint, detail.server_name.as_deref().unwrap_or_default())
             .map_err(|error| Failure::new(format!("cannot read the URL of {name}: {error}"), "update this program"))?;
@@ -84,7 +84,7 @@ impl VerifyOwner {
             }
             Some(_) => {}
             None => {
-                let mut preview = pairs(&[("member", name.clone()), ("file", site.url()), ("key", owner.to_string())]);
+                let mut preview = pairs(&[("node", name.clone()), ("file", site.url()), ("key", owner.to_string())]);
                 if site.transport == Transport::Http && self.owner.is_none() {
                     let warning = "warning: the key came without TLS; compare it with the one that the owner sent you";
                     preview += &sentence(warning, 2);
@@ -181,7 +181,7 @@ fn key_in_file(bytes: &[u8]) -> Result<NodeId, Failure> {
     let mut keys = keys.map_err(|_| wrong("the file has a line that is not a public key of 64 hex digits".into()))?;
     match (keys.pop_first(), keys.is_empty()) {
         (Some(key), true) => Ok(key),
-        (Some(_), false) => Err(wrong("the file has several keys, but a member has one owner".into())),
+        (Some(_), false) => Err(wrong("the file has several keys, but a node has one owner".into())),
         (None, _) => Err(wrong("the file has no key".into())),
     }
 }

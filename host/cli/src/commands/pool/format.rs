@@ -61,7 +61,7 @@ impl Omission {
             Self::NoAddress => "its server name does not resolve; its owner must correct `service.name` or the DNS",
             Self::OtherAddress => "its server name does not resolve to the address that passed the check",
             Self::Unresolved => "the name service has not answered for its server name yet",
-            Self::Repeated => "the file has this member, address or URL already",
+            Self::Repeated => "the file has this node, address or URL already",
             Self::Invalid => "the super sent an invalid entry",
         }
     }

@@ -3,6 +3,7 @@
 use api::view::{AddressFamily, PoolView};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
+use commands::options::values::service_path;
 use kernel::base::plain::changes_layout;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Service, ServiceError};
@@ -21,7 +22,7 @@ pub enum FileFormat {
     Haproxy,
     /// A hosts file, for a DNS server such as dnsmasq; needs --name and --port
     Hosts,
-    /// A mirror list: the URL of each member, with its own scheme, name and path
+    /// A mirror list: the URL of each node, with its own scheme, name and path
     Urls,
 }
 
@@ -30,31 +31,31 @@ pub struct Layout {
     /// The program that reads the file
     #[arg(long, value_enum)]
     pub format: FileFormat,
-    /// The line of each member in a mirror list, with {url} or {host} in it [default: {url}]
+    /// The line of each node in a mirror list, with {url} or {host} in it [default: {url}]
     #[arg(long, value_name = "TEMPLATE", value_parser = line, allow_hyphen_values = true)]
     pub line: Option<String>,
-    /// List only members that passed at an address of this family
+    /// List only nodes that passed at an address of this family
     #[arg(long, value_parser = family(), ignore_case = true)]
     pub family: Option<AddressFamily>,
-    /// List only members with this scheme; for nginx and hosts, the default is that of the check
+    /// List only nodes with this scheme; for nginx and hosts, the default is that of the check
     #[arg(long, value_parser = scheme(), ignore_case = true)]
     pub scheme: Option<Transport>,
-    /// The path prefix that your balancer or clients request; members with another one are left out
-    #[arg(long, value_name = "PREFIX", value_parser = path)]
+    /// The path prefix that your balancer or clients request; nodes with another one are left out
+    #[arg(long, value_name = "PREFIX", value_parser = service_path)]
     pub path: Option<String>,
-    /// The DNS name that your balancer or clients ask for; members that have another one are left out
+    /// The DNS name that your balancer or clients ask for; nodes that have another one are left out
     #[arg(long, value_parser = dns_name, required_if_eq("format", "hosts"))]
     pub name: Option<String>,
-    /// Also list members that were checked with another name, because they answer to yours too
+    /// Also list nodes that were checked with another name, because they answer to yours too
     #[arg(long)]
     pub any_name: bool,
-    /// Leave out members on other ports, because a hosts file cannot name a port
+    /// Leave out nodes on other ports, because a hosts file cannot name a port
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..), required_if_eq("format", "hosts"))]
     pub port: Option<u16>,
     /// The name of HAProxy's backend [default: pool]
     #[arg(long, value_name = "NAME", value_parser = backend)]
     pub backend: Option<String>,
-    /// The authorities with which HAProxy verifies members [default: the system's, from HAProxy 2.6 on]
+    /// The authorities with which HAProxy verifies nodes [default: the system's, from HAProxy 2.6 on]
     #[arg(long, value_name = "FILE", value_parser = ca_file)]
     pub ca_file: Option<String>,
 }
@@ -97,10 +98,6 @@ fn line(text: &str) -> Result<String, &'static str> {
     } else {
         Ok(text.into())
     }
-}
-
-fn path(text: &str) -> Result<String, ServiceError> {
-    Service::new(1, text, "").map(|service| service.path)
 }
 
 pub fn dns_name(text: &str) -> Result<String, ServiceError> {

@@ -42,7 +42,7 @@ impl Obstacle {
         match self {
             Self::NoSuper => "no super gives a current one",
             Self::ChecksOff => OFF,
-            Self::TooFew => "the pool has fewer usable members than --min",
+            Self::TooFew => "the pool has fewer usable nodes than --min",
             Self::Unwritable => "the new one cannot be written",
             Self::OldPool(reason) => reason.text(),
         }
@@ -124,9 +124,9 @@ impl Publisher {
         self.log_omissions(omitted);
         self.log_ignored(self.layout.ignored_options(&pool));
         if members < self.min {
-            let members = pluralize(&members, "usable member", "usable members");
+            let members = pluralize(&members, "usable node", "usable nodes");
             let message = format!("the pool has {members}, and --min is {}", self.min);
-            let hint = "`pingward pool` lists the members, and `pingward explain NODE` shows why one is missing";
+            let hint = "`pingward pool` lists the nodes, and `pingward explain NODE` shows why one is missing";
             return Err((Obstacle::TooFew, Failure::new(message, hint)));
         }
         let text = problem.as_ref().and_then(|(obstacle, _)| marked_as_old(&text, obstacle.text())).unwrap_or(text);
@@ -159,7 +159,7 @@ impl Publisher {
     fn log_omissions(&mut self, omitted: BTreeMap<Omission, Vec<String>>) {
         for (why, names) in omitted.iter().filter(|(why, names)| self.omitted.get(why) != Some(names)) {
             let first = names.iter().take(NAMED_MEMBERS).cloned().collect::<Vec<_>>().join(", ");
-            tracing::warn!(count = names.len(), first, reason = why.text(), "leaving out members");
+            tracing::warn!(count = names.len(), first, reason = why.text(), "leaving out nodes");
         }
         self.omitted = omitted;
     }

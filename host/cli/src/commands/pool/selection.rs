@@ -6,10 +6,10 @@ use kernel::members::labels::LabelFilter;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Selection {
-    /// List only members of this class
+    /// List only nodes of this class
     #[arg(long, value_name = "N")]
     pub class: Option<u32>,
-    /// List only members with this label; repeatable, and a member must have all
+    /// List only nodes with this label; repeatable, and a node must have all
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<LabelFilter>,
 }

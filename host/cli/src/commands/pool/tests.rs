@@ -293,7 +293,7 @@ fn the_list_says_when_it_is_empty_or_old() {
     let mut pool = view(PoolState::Current, &[entry(1, "192.0.2.1")]);
     assert!(
         pool_text(&pool, &Selection::default())
-            .ends_with("0      http    192.0.2.1:80  -     -\n1 member after round 9\n")
+            .ends_with("0      http    192.0.2.1:80  -     -\n1 node after round 9\n")
     );
     (pool.state, pool.old) = (PoolState::Stale, Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked)));
     pool.entries[0].old = true;
@@ -303,7 +303,7 @@ fn the_list_says_when_it_is_empty_or_old() {
     let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()] };
     assert!(
         pool_text(&view(PoolState::Stale, &[]), &selection)
-            .starts_with("no member of class 2 with country=DE is in the pool")
+            .starts_with("no node of class 2 with country=DE is in the pool")
     );
     assert!(pool_text(&view(PoolState::Stale, &[]), &Selection::default()).contains("may be old"));
     assert!(pool_text(&view(PoolState::Off, &[]), &Selection::default()).contains("checks.mode observe"));

@@ -39,13 +39,13 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 
 /// Keep the pool in a file for a load balancer or DNS server, and run a command after each change
 ///
-/// The file is replaced atomically, and only if its content changes. The old list stays while too few members are left,
+/// The file is replaced atomically, and only if its content changes. The old list stays while too few nodes are left,
 /// checks are off, or no super has a current one; the log and a comment in the file then say so. A failed command is
 /// retried, also after a restart of this one.
 ///
-/// nginx uses one scheme, name and path for all its servers, and HAProxy one path. So the file has only the members that
+/// nginx uses one scheme, name and path for all its servers, and HAProxy one path. So the file has only the nodes that
 /// were checked with those of --scheme, --name and --path, and names the others in comments. Balancers get the address
-/// at which a member passed, and its label `weight`. The format urls needs none of these options; its order changes
+/// at which a node passed, and its label `weight`. The format urls needs none of these options; its order changes
 /// daily, to spread the load.
 ///
 /// This command needs a token only if the supers set `rest.public = false`.
@@ -63,7 +63,7 @@ pub struct Watch {
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,
-    /// Keep the old file while the new one would have fewer members
+    /// Keep the old file while the new one would have fewer nodes
     #[arg(long, value_name = "N", default_value_t = 1)]
     min: usize,
     #[command(flatten)]
@@ -232,7 +232,7 @@ impl Watcher {
                 json!({ "round": round, "file": file, "members": members, "left_out": omitted, "changed": is_changed, "old": problem.is_some() }).to_string()
             }
             Format::Table => {
-                let members = pluralize(&members, "member", "members");
+                let members = pluralize(&members, "node", "nodes");
                 let state = if problem.is_some() { "keeps its old list" } else { "is up to date" };
                 let action = if is_changed { format!("wrote {file}") } else { format!("{file} {state}") };
                 let omitted = if omitted > 0 { format!("; {omitted} left out") } else { String::new() };

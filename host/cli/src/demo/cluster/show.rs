@@ -132,7 +132,7 @@ fn policy_lines(part: &SuperPart, slot: Slot) -> Vec<String> {
         lines.push(format!(
             "shadow {slot} policy: {shadow}, {}, different decisions for {}",
             pluralize(&status.tally.rounds, "round", "rounds"),
-            pluralize(&status.tally.differing_members, "member", "members")
+            pluralize(&status.tally.differing_members, "node", "nodes")
         ));
     }
     lines
@@ -175,7 +175,7 @@ fn fault_of(follower: &DemoNode) -> Option<&'static str> {
 
 fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, state: Option<&State>) -> Row {
     let member = state.and_then(|state| state.members.get(&id));
-    let wallet = state.and_then(|state| state.wallets.get(&id)).map_or(0, |wallet| wallet.balance.0);
+    let wallet = state.map_or(0, |state| state.wallet_balance(&id).0);
     let mut notes: Vec<String> = fault.into_iter().map(Into::into).collect();
     if mirror.is_some_and(Mirror::is_broken) {
         notes.push("broken".into());

@@ -110,7 +110,8 @@ pub fn author(change: &ChangeView) -> String {
 }
 
 fn own_round(event: &OwnRoundEvent) -> String {
-    let has_failed = event.checks.as_ref().is_some_and(|checks| checks.outcome == CheckOutcome::Failed.name());
+    let enforced = event.checks.as_ref().filter(|checks| checks.is_enforced(false));
+    let has_failed = enforced.is_some_and(|checks| checks.outcome == CheckOutcome::Failed.name());
     let presence =
         event.presence.as_deref().unwrap_or(if has_failed { "down, with an excuse" } else { "not observed" });
     let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();

@@ -21,7 +21,7 @@ use crate::options::values::{reason, server_name};
 /// An approved endpoint replaces that address and the service that the follower declares, so first make sure that it
 /// belongs to the node's owner.
 ///
-/// Labels are public, and filter the pool and the list of nodes. They override those of the member's list.
+/// Labels are public, and filter the pool and the list of nodes. They override those of the node's list.
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),

@@ -80,8 +80,8 @@ fn describe_error(address: &str, error: &SetupError) -> (Finding, bool) {
     match error {
         SetupError::Unsupported => (Finding::ok("service", format!("{address} runs a release without checks")), false),
         SetupError::Refused(_) => {
-            let detail = "not checked, because supers check only members";
-            (Finding::warning("service", detail, "the node becomes a member when it first connects"), true)
+            let detail = "not checked, because supers check only nodes that have joined";
+            (Finding::warning("service", detail, "the node joins when it first connects"), true)
         }
         SetupError::Failed(_) => {
             (Finding::warning("service", format!("not checked by {address}: {error}"), "retry in a minute"), false)

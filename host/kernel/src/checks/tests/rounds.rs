@@ -142,11 +142,11 @@ fn the_preview_counts_the_members_that_enforce_would_hit() {
     assert_eq!(preview(&world), None);
     world.declare("D", None).reply.unwrap();
     world.check_round("pfff");
-    let text = "3 of 4 members would no longer be up: 2 failed their last check, 1 declares no service.";
+    let text = "3 of 4 nodes would no longer be up: 2 failed their last check, 1 declares no service.";
     assert_eq!(preview(&world), Some((3, text.into())));
     let mut unchecked = World::with_checks("off", "A");
     unchecked.settle(&SimulatedRound::default());
-    let ending = "Nobody is paid until a member passes. Set `observe` first to see the results.";
+    let ending = "Nobody is paid until a node passes. Set `observe` first to see the results.";
     assert!(preview(&unchecked).unwrap().1.ends_with(ending));
 }
 

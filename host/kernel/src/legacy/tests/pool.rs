@@ -52,6 +52,7 @@ fn the_last_pool_stays_as_an_old_one_only_until_somebody_passes() {
             assert_eq!(world.pool_state(), ("ABC".into(), Some(cause)));
         }
         assert_eq!(world.state.old_pool().unwrap().since, since);
+        assert!(world.state.pool().iter().all(|entry| entry.is_old));
         world.check_round("fvp");
         assert_eq!(world.pool_state(), ("C".into(), None));
     }

@@ -32,13 +32,13 @@ fn effects_count_the_affected_members() {
     let mut world = cluster();
     world.state.members.get_mut(&node("A")).unwrap().hot.rtt_us = 90_000;
     for (setting, value, members, expected) in [
-        ("guardrails.points_member", "0", 5, "50 points for 5 members, and this limit allows 0"),
+        ("guardrails.points_member", "0", 5, "50 points for 5 nodes, and this limit allows 0"),
         ("guardrails.points_member", "9", 5, "this limit allows 45"),
-        ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 members speak 0.1 and are excluded from round 4 on"),
-        ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s, and 5 members are paid once a round."),
-        ("round.ping_timeout_ms", "50", 1, "1 of 5 members took longer than 50 ms"),
-        ("guardrails.members", "3", 2, "The queue has 5 members and this limit is 3"),
-        ("guardrails.group_members", "4", 5, "1 network has more than 4 members, 5 in all"),
+        ("cluster.accept_versions", ">=0.2, <0.3", 5, "5 of 5 nodes speak 0.1 and are excluded from round 4 on"),
+        ("round.interval_ms", "3600000", 5, "A round takes 1 h instead of 10 s, and 5 nodes are paid once a round."),
+        ("round.ping_timeout_ms", "50", 1, "1 of 5 nodes took longer than 50 ms"),
+        ("guardrails.members", "3", 2, "The queue has 5 nodes and this limit is 3"),
+        ("guardrails.group_members", "4", 5, "1 network has more than 4 nodes, 5 in all"),
         ("policy_limits.log_bytes", "0", 5, "A policy that exceeds this limit decides nothing"),
         ("policy_limits.deadline_ms", "1", 5, "A policy that exceeds this limit decides nothing"),
     ] {
@@ -138,7 +138,7 @@ fn the_preview_names_whom_a_form_of_addresses_stops_paying_or_removes() {
     let mut world = cluster_with_cases();
     let (affected, text) = effects(&world, "payouts.addresses", "ethereum");
     assert_eq!(affected, [("payouts.addresses", 1)]);
-    assert!(text.starts_with("1 member has a payout address of another form") && text.ends_with(" a."), "{text}");
+    assert!(text.starts_with("1 node has a payout address of another form") && text.ends_with(" a."), "{text}");
 
     let changes = [change("payouts.addresses", "ethereum"), change("guardrails.forget_days", "1")].concat();
     world.operate("", Operation::ChangeSettings(changes)).reply.unwrap();

@@ -113,7 +113,7 @@ fn describe(fate: Fate, nodes: &[NodeId], state: &State) -> String {
             } else {
                 String::new()
             };
-            let members = count("member that left is", "members that left are");
+            let members = count("node that left is", "nodes that left are");
             format!("{members} forgotten{moved}. Setting the old value again does not restore {them}.")
         }
         Fate::BanEnds(round) => format!(
@@ -122,13 +122,13 @@ fn describe(fate: Fate, nodes: &[NodeId], state: &State) -> String {
         ),
         Fate::Unpaid => format!(
             "{} a payout address of another form. Payouts leave {them} out until the owner sets a new one, and {} so far.",
-            count("member has", "members have"),
+            count("node has", "nodes have"),
             pluralize(&points, "point waits", "points wait"),
         ),
-        Fate::LeavesQueue => format!("{} the queue after a long absence.", count("member leaves", "members leave")),
-        Fate::LeavesPool => format!("{} the pool.", count("member leaves", "members leave")),
+        Fate::LeavesQueue => format!("{} the queue after a long absence.", count("node leaves", "nodes leave")),
+        Fate::LeavesPool => format!("{} the pool.", count("node leaves", "nodes leave")),
         Fate::Changed => {
-            format!("The cluster forgets or changes what it has stored about {}.", count("member", "members"))
+            format!("The cluster forgets or changes what it has stored about {}.", count("node", "nodes"))
         }
     }
 }

@@ -309,3 +309,11 @@ fn an_outage_of_all_members_is_counted_however_long_it_lasts() {
         writes.into_iter().find_map(|write| if let crate::RowWrite::Round(it) = write { Some(it) } else { None });
     assert_eq!(record.unwrap().network_conditions().doubtful, 3);
 }
+
+#[test]
+fn an_excuse_has_one_stored_number() {
+    // Reports and the store's columns use the position, so a new excuse must be the last one.
+    for kind in ExcuseKind::ALL {
+        assert_eq!(minicbor::to_vec(kind).unwrap(), [kind.code()], "{kind}");
+    }
+}

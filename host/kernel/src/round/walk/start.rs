@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
-use crate::members::Hot;
+use crate::round::guard::is_expected;
 use crate::round::merge::bit;
 use crate::round::{Bits, OpenRound};
 use crate::{Digest, NodeId, Seat, Settings, State};
@@ -95,10 +95,9 @@ pub struct Carry {
 pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
     let mut expected = Bits::zeros(queue.len());
     for (position, node) in queue.iter().enumerate() {
-        let was_here = |hot: &Hot| hot.trusted_up && hot.last_pinged_by & bit(seat) != 0;
+        let Some(member) = state.members.get(node) else { continue };
         // A round may open before the round before it is settled.
-        if state.members.get(node).is_some_and(|member| was_here(&member.hot) && !state.expects_maintenance(member, 2))
-        {
+        if is_expected(state, member, 2) && member.hot.last_pinged_by & bit(seat) != 0 {
             expected.set(position);
         }
     }

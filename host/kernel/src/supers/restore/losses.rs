@@ -61,9 +61,8 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
     let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.wallets.keys()).collect();
     keys.into_iter().for_each(|key| it.compare_wallet(key, wallets.get(key).cloned().unwrap_or_default()));
     for (slot, state) in Slot::ALL.into_iter().zip(slots) {
-        let next = state.row.scheduled.map_or(state.row.active, |scheduled| scheduled.policy);
-        let own = &now.slot(slot).row;
-        if next != own.scheduled.map_or(own.active, |scheduled| scheduled.policy) {
+        let next = state.row.target();
+        if next != now.slot(slot).row.target() {
             it.lose(Subject::Policies, slot, format!("it had the policy {}", describe_policy(later, next)));
         }
     }

@@ -89,7 +89,8 @@ impl State {
         self.payout(&payout.name).filter(|own| own.digest == payout.digest)
     }
 
-    pub(super) fn has_payout_with_returns(&self, payout: &Payout) -> bool {
+    /// Whether this state has a payout of another state with all its returns, so that a recovery needs none of its rows.
+    pub fn has_payout_with_returns(&self, payout: &Payout) -> bool {
         let positions = 0..payout.paid.members as usize;
         self.same_payout(payout).is_some_and(|own| {
             payout.returned.is_none() || positions.into_iter().all(|at| own.is_returned(at) || !payout.is_returned(at))

@@ -51,11 +51,6 @@ fn digest(source: &PolicySource) -> Digest {
     Digest::of_policy(Digest::of(&bytes(&source.component)), Digest::of(source.config.as_bytes()))
 }
 
-fn target(state: &State, slot: Slot) -> Option<Digest> {
-    let row = &state.slot(slot).row;
-    row.scheduled.map_or(row.active, |scheduled| scheduled.policy)
-}
-
 fn waiting(node: &Node) -> Vec<Waiting> {
     node.context().part::<SuperPart>().unwrap().policies.waiting()
 }
@@ -90,7 +85,7 @@ impl Table {
 
     async fn targets(&self) -> Vec<Option<Digest>> {
         let leader = self.cluster.leader().await;
-        leader.read(|state| Slot::ALL.into_iter().map(|slot| target(state, slot)).collect())
+        leader.read(|state| Slot::ALL.into_iter().map(|slot| state.slot(slot).row.target()).collect())
     }
 
     /// Edits the policy of every slot.
@@ -155,8 +150,10 @@ impl Table {
     async fn until_applied(&self, policies: &Policies, what: &str) {
         let digests: Vec<_> = policies.iter().map(|(slot, source)| (*slot, Some(digest(source)))).collect();
         for node in self.cluster.supers() {
-            until(node, what, |state| digests.iter().all(|(slot, new)| target(state, *slot) == *new).then_some(()))
-                .await;
+            until(node, what, |state| {
+                digests.iter().all(|(slot, new)| state.slot(*slot).row.target() == *new).then_some(())
+            })
+            .await;
             until_waiting(node, what, <[Waiting]>::is_empty).await;
         }
     }

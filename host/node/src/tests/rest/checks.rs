@@ -153,7 +153,7 @@ async fn an_operator_approves_and_withdraws_an_endpoint() {
     for (path, body, code, detail) in [
         (&second, json!({ "endpoint": "example.org" }), "bad_endpoint", "endpoint: write HOST:PORT"),
         (&second, json!({ "endpoint": "example.org:80", "server_name": "a;b" }), "bad_endpoint", "server_name: "),
-        (&node_path(9, "/endpoint"), body.clone(), "unknown_node", "neither a member"),
+        (&node_path(9, "/endpoint"), body.clone(), "unknown_node", "no node has the key"),
     ] {
         let answer = rig.operate("PUT", path, &body).await;
         assert!(answer.code() == code && answer.text.contains(detail), "{}", answer.text);
@@ -191,7 +191,7 @@ async fn the_mode_is_a_word_and_its_preview_counts_the_members_that_it_would_hit
     let mut rig = Rig::with_services("observe", RigOptions::default()).await;
     let harmless =
         rig.operate("POST", "/v1/settings/preview", &json!({ "settings": { "checks.mode": "enforce" } })).await;
-    assert!(harmless.json()["note"].as_str().unwrap().starts_with("0 of 6 members"), "{}", harmless.text);
+    assert!(harmless.json()["note"].as_str().unwrap().starts_with("0 of 6 nodes"), "{}", harmless.text);
     rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
     assert_eq!(rig.read("/v1/settings").await["settings"]["checks.mode"], "observe");
     let keys = rig.read("/v1/settings/keys").await;
@@ -302,6 +302,8 @@ async fn a_failure_without_a_strike_is_explained() {
     assert!(lines[1].contains("is excused (patience)") && lines[2].contains(&format!("until round {until}, at")));
     assert_says(&excused, &["not in the pool, because it failed its last check", "Repair the node's service"]);
     assert!(!lines.join(" ").contains("it would be"), "{lines:#?}");
+    assert_eq!(lines.iter().filter(|line| line.contains("is excused")).count(), 1, "{lines:#?}");
+    assert_says(&excused, &["Meanwhile, follower-1 stays in good standing.", "told that the node was not observed"]);
     for part in [&excused, &excused["now"]] {
         assert_eq!(
             json!([part["observation"], part["condition"], part["excuse"]["kind"], part["excuse"]["until_round"]]),
@@ -317,6 +319,9 @@ async fn a_failure_without_a_strike_is_explained() {
     let earlier = rig.read(&path(1, &format!("?round={observed}"))).await;
     assert_says(&earlier, &first);
     assert_says(&earlier, &["In round 6, ", "'s check failed after 2.0 ms: 3 days behind"]);
+
+    rig.settle_checks(&[(1, STALE)]).await;
+    assert_says(&rig.read(&path(1, "")).await, &["1 of them was excused (patience), because a service's first two"]);
 }
 
 #[tokio::test]

@@ -82,7 +82,7 @@ async fn keys_are_admitted_expelled_listed_and_explained() {
     let text = explained["text"].to_string();
     assert!(text.contains("An operator expelled follower-1 at") && text.contains("had expelled the node"), "{text}");
     assert!(!text.contains("goodbye") && !text.contains("until it connects again"), "{text}");
-    for (n, why) in [(3, "has not joined yet"), (4, "an operator expelled it")] {
+    for (n, why) in [(3, "has not joined yet"), (4, "an operator expelled ")] {
         let answer = rig.get(&format!("/v1/nodes/{}/explain", id(n))).await;
         assert!(answer.code() == "unknown_node" && answer.text.contains(why), "{}", answer.text);
     }

@@ -139,6 +139,22 @@ async fn maintenance_is_named_and_lowers_neither_health_nor_uptime() {
 }
 
 #[tokio::test]
+async fn a_node_that_stays_away_after_its_ban_is_absent_everywhere() {
+    let mut rig = Rig::new().await.with_followers(3).await;
+    rig.raise_level().await;
+    rig.settle(&[]).await;
+    rig.decide(Operation::Ban { node: key(1).id(), rounds: 2 }).await;
+    assert_eq!(rig.read("/v1/nodes/follower-1").await["ban_ended"], false);
+    for _ in 0..4 {
+        rig.settle(&[]).await;
+    }
+    let node = rig.read("/v1/nodes/follower-1").await;
+    assert_eq!(json!([node["standing"], node["ban_ended"], node["condition"]]), json!(["banned", true, "out"]));
+    let badge = rig.get("/v1/nodes/follower-1/badge.svg").await.text;
+    assert!(badge.contains("follower-1; absent; "), "{badge}");
+}
+
+#[tokio::test]
 async fn a_badge_follows_its_node_and_can_be_cached() {
     let mut rig = Rig::new().await.with_followers(3).await;
     rig.raise_level().await;

@@ -157,7 +157,7 @@ export const revokeOperator = ({ name }) => ({
   needs: "admin",
   isHarmful: true,
   preview: () => ({
-    effect: html`<p>The token stops working on all supers. Earlier changes stay, with the name ${name}.</p>
+    effect: html`<p>The token stops working on all supers, and so do the tokens of all operators who were added with it or with theirs. Earlier changes stay, with the name ${name}.</p>
       ${name === session.get().name && html`<${Notice} tone="warn" title="This is your own token, so you will be signed out" />`}`,
     async apply(reason, key) {
       await send("DELETE", `v1/operators/${name}`, { reason }, { key });

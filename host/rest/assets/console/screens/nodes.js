@@ -60,7 +60,7 @@ const COLUMNS = {
     title: "Standing",
     style: "wide",
     value: (node) => node.standing && STANDINGS.indexOf(standingOf(node)),
-    cell: (node) => badge(standingOf(node)),
+    cell: (node) => badge(standingOf(node) === "banned" && node.ban_ended ? "ban ended" : standingOf(node)),
   },
   check: {
     title: "Check",

@@ -74,7 +74,7 @@ pub async fn rows(
     let found = find(&app, name, query.level()).await;
     let own = OwnNodes::of_address_reader(&app, caller).await?;
     if is_csv && own.is_some() {
-        let problem = Problem::new(Code::NoToken, "the file has the addresses of all members, which are not public");
+        let problem = Problem::new(Code::NoToken, "the file has the addresses of all nodes, which are not public");
         return Err(problem.hint("use an operator's token; `pingward earnings` shows your own payouts"));
     }
     let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());

@@ -133,7 +133,7 @@ pub fn about_return(state: &Cluster, payout: &Payout, rows: &[(u32, PayoutRow)])
     let members = |is_affected: fn(Option<&Member>, &PayoutRow) -> bool| {
         let member = |row: &PayoutRow| state.members.get(&state.latest_key(&row.node));
         let count = rows.iter().filter(|(_, row)| is_affected(member(row), row)).count();
-        (count > 0).then(|| pluralize(&count, "member", "members"))
+        (count > 0).then(|| pluralize(&count, "node", "nodes"))
     };
     let same_address = members(|member, row| member.is_none_or(|member| member.payout_address() == Some(&row.address)));
     let other_owner =

@@ -1,4 +1,4 @@
-use kernel::checks::failure::Failure;
+use kernel::checks::failure::{CommonCause, Failure};
 use kernel::members::facts::LastSeen;
 use kernel::members::list::rows::{InputRow, prepare};
 use kernel::round::blame::Excuse;
@@ -48,7 +48,6 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
     assert_eq!(watch.update(&state, Some(&first)).alerts, [], "the same round counts once");
     let health = watch.update(&state, Some(&second));
     assert_eq!(health.alerts[0].summary, "the pool is empty; nodes in the last round: 0 passed, 4 failed, 0 unknown");
-    assert!(health.mostly_fails());
     assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts, []);
 }
 
