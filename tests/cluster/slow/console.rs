@@ -11,7 +11,8 @@ use std::path::Path;
 
 use api::view::CertificateView;
 use cluster::kit::{
-    Process, Site, find_member, get, repository_file, request, run_ok, start_demo, start_super, until, wait_for_round,
+    Process, Site, find_member, get, repository_file, request, run, run_ok, start_demo, start_super, until,
+    wait_for_round,
 };
 use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
 use kernel::records::tree::Tree;
@@ -239,7 +240,7 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.click("header nav a", "Activity");
     tab.see(".notice", "No node has joined yet");
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
-    let _follower = start_after_a_failing_health_command(&mut tab, &follower);
+    let follower_process = start_after_a_failing_health_command(&mut tab, &follower);
     tab.open(&site.api, "nodes");
     tab.see(ROW, "follower-1");
     tab.wait_for("!document.querySelector('.reason')");
@@ -277,6 +278,15 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.see("[role=status]", "Connecting");
     tab.call("Page.bringToFront", &json!({}));
     tab.see("[role=status]", "Live");
+
+    follower_process.kill();
+    site.run_ok(&["bans", "add", "follower-1", "--rounds", "1", "--reason", "test"]);
+    tab.see(".stat", "its ban has ended");
+    tab.call("Network.setBlockedURLs", &json!({ "urls": [] }));
+    tab.open(&site.api, "nodes");
+    tab.see(ROW, "ban ended");
+    let question = String::from_utf8(run(&site.folder, &["nodes", "expel", "follower-1", "--reason", "test"]).stderr);
+    assert!(question.as_ref().unwrap().contains("Expel follower-1 ("), "{question:?}");
 
     let (api, _bootstrap) = start_bootstrap(folder.path(), &site);
     tab.open(&api, "");

@@ -227,7 +227,7 @@ codes! {
         "retry later; `pingward validators list` shows whether validators are connected";
     NoSuper "no_super" 503 "no super can be reached",
         "this node is attached to no super, or none answers",
-        "`pingward status` of this node shows why; the same record can be sent again";
+        "`pingward status` of this node shows why; the same request can be sent again";
     UnknownRecord "unknown_record" 404 "there is no such record",
         "no record with this digest was ordered, it is not sealed yet, or it is no longer stored",
         "check the digest; if the record may not be sealed yet, ask a super: other nodes know only sealed records";

@@ -35,7 +35,7 @@ impl Tally {
                 self.claims += 1;
                 let name = name(state, node);
                 vec![format!(
-                    "claim       {name} is paid {}: earned {}, wallet {}",
+                    "claim       {name} is paid {}: balance {}, wallet {}",
                     paid.paid, paid.earned, paid.wallet
                 )]
             }
@@ -43,7 +43,7 @@ impl Tally {
                 self.penalties += 1;
                 self.penalty_points += penalty.0;
                 vec![format!(
-                    "overclaim   {} claimed more than it earned: nothing is paid, penalty {penalty}, earned {earned}",
+                    "overclaim   {} claimed more than it earned: nothing is paid, penalty {penalty}, balance {earned}",
                     name(state, node)
                 )]
             }
@@ -232,8 +232,8 @@ mod tests {
                 "standing    07070707 good -> warned, strikes 4 (4 misses)",
                 "ban         07070707 suspended -> banned, strikes 4, until round 11 (4 misses)",
                 "return      07070707 banned -> probation, strikes 4 (4 misses)",
-                "overclaim   07070707 claimed more than it earned: nothing is paid, penalty 5, earned 15",
-                "claim       07070707 is paid 5: earned 0, wallet 5",
+                "overclaim   07070707 claimed more than it earned: nothing is paid, penalty 5, balance 15",
+                "claim       07070707 is paid 5: balance 0, wallet 5",
             ]
         );
         assert_eq!(

@@ -132,7 +132,7 @@ fn account_text(account: &AccountView, entries: &Entries) -> String {
 fn total_text(total: &EntriesTotal) -> String {
     let sums = pairs(&[
         ("earned in this period", format!("{} ({})", total.earnings.points, total.status.name())),
-        ("change of earned and wallet", field(&total.amount)),
+        ("change of balance and wallet", field(&total.amount)),
     ]);
     format!("\n{sums}{}", total.notes.iter().map(|note| sentence(note, 2)).collect::<String>())
 }
@@ -180,7 +180,7 @@ round  time                  kind    points  from      to               reason
         let total = json!({ "amount": -35, "earnings": earnings, "status": "open", "notes": [] });
         let text = account_text(&AccountView::default(), &decode(&json!({ "entries": [], "total": total })).unwrap());
         assert!(
-            text.ends_with("\nearned in this period        65 (open)\nchange of earned and wallet  -35\n"),
+            text.ends_with("\nearned in this period         65 (open)\nchange of balance and wallet  -35\n"),
             "{text}"
         );
     }

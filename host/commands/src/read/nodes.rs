@@ -201,6 +201,10 @@ fn role_text(node: &NodeView) -> String {
     if node.list.is_some() { "listed".into() } else { field(&node.role) }
 }
 
+fn standing_text(node: &NodeView) -> String {
+    if node.ban_ended { "ban ended".into() } else { field(&node.standing) }
+}
+
 fn labels_text(node: &NodeView) -> String {
     let labels: Vec<String> = node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     field(&labels)
@@ -212,7 +216,7 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role"];
     let has_conditions = nodes.iter().any(|node| node.condition.is_some());
-    headings.extend(has_conditions.then_some("condition"));
+    headings.extend(has_conditions.then_some("state"));
     headings.push("standing");
     let has_lists = nodes.iter().any(|node| node.list.is_some());
     let has_pings = !has_lists || nodes.iter().any(|node| node.standing.is_some() && node.list.is_none());
@@ -232,10 +236,8 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
             "retired".into()
         } else if node.outdated.is_some() {
             "outdated".into()
-        } else if node.ban_ended {
-            "ban ended".into()
         } else {
-            field(&node.standing)
+            standing_text(node)
         });
         if has_pings {
             let stream = if node.connected { "open" } else { NONE };
@@ -270,12 +272,12 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("role", role_text(node)),
         ("list", field(&node.list.as_ref().map(|list| format!("{}, with the id {}", list.name, list.id)))),
         ("labels", labels_text(node)),
-        ("condition", field(&condition_text(node).map(String::from))),
-        ("last served", field(&last_served)),
+        ("state", field(&condition_text(node).map(String::from))),
+        ("last up", field(&last_served)),
         ("cause", field(&detail.cause.as_ref().map(|cause| cause.text.clone()))),
         ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
         ("excuse", field(&excuse)),
-        ("standing", field(&node.standing)),
+        ("standing", standing_text(node)),
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
         ("warning", field(&detail.warning)),
@@ -388,9 +390,9 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
         check(
             &nodes_text(&[listed(false), listed(true)]),
             "
-name   key       role    condition  standing  list     labels
-a.org  8a88e3dd  listed  up         good      mirrors  country=DE
-a.org  8a88e3dd  listed  dropped    good      mirrors  country=DE
+name   key       role    state    standing  list     labels
+a.org  8a88e3dd  listed  up       good      mirrors  country=DE
+a.org  8a88e3dd  listed  dropped  good      mirrors  country=DE
 ",
         );
         assert!(nodes_text(&[listed(false), follower()]).contains("last pong"));
@@ -428,10 +430,10 @@ a.org  8a88e3dd  listed  dropped    good      mirrors  country=DE
             ..follower()
         };
         let table = nodes_text(std::slice::from_ref(&node));
-        assert!(table.contains("follower  doubtful   good"), "{table}");
+        assert!(table.contains("follower  doubtful  good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         let rows =
-            "condition     doubtful\nlast served   1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
+            "state         doubtful\nlast up       1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
         assert!(text.contains(rows), "{text}");
     }
 

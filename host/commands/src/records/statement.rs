@@ -84,7 +84,7 @@ pub fn holding_text(holding: &HoldingView) -> String {
         ("root", field(&statement.root)),
         ("standing", field(&holding.standing) + &until),
         ("strikes", field(&holding.strikes)),
-        ("earned", field(&holding.earned)),
+        ("balance", field(&holding.earned)),
         ("claimed or paid out", field(&holding.claimed)),
         ("penalties", field(&holding.penalties)),
         ("wallet", field(&holding.wallet)),

@@ -40,9 +40,9 @@ pub(super) fn names_excuse(now: &Situation, background: &Background) -> bool {
 fn with_last_service(first: String, now: &Situation) -> Sentence {
     let first = Sentence::from(first);
     match now.last_served_ms {
-        Some(ms) => first.text(" It last served at ").time(ms).text("."),
+        Some(ms) => first.text(" It was last up at ").time(ms).text("."),
         None if now.list.is_some() => first.text(" It has never passed a check."),
-        None => first.text(" It has not served yet."),
+        None => first.text(" It has never been up."),
     }
 }
 

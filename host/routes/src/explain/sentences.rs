@@ -94,8 +94,10 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(seen) = &explanation.seen else {
         let why = match (&explanation.summary, explanation.round) {
             (_, 0) => "No round had been settled yet.",
-            (Some(_), _) if background.was_listed => "The node was not in the queue, so it was not checked.",
-            (Some(_), _) => "The node was not in the queue, so it was not pinged.",
+            (Some(_), _) if background.was_listed => {
+                "The node was absent or had not joined yet, so it was not checked."
+            }
+            (Some(_), _) => "The node was absent or had not joined yet, so it was not pinged.",
             (None, _) => "The observations of this round are no longer stored.",
         };
         return vec![why.into()];

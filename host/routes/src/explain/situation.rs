@@ -87,7 +87,7 @@ fn consequence(now: &Situation, standing: Standing) -> Option<Sentence> {
         (Standing::Banned, None) if is_listed => "The ban is over. The node returns on probation.".into(),
         _ if listed::is_left_out(now) => return None,
         (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
-        _ if now.out => "It has left the queue, so it is neither pinged nor paid until it connects again.".into(),
+        _ if now.out => "It is absent, so it is neither pinged nor paid until it connects again.".into(),
         (Standing::Suspended, Some(end)) => until(&format!("{unpaid}. The earliest return is"), end).text("."),
         (Standing::Suspended, None) if is_listed => {
             format!("{unpaid}, until it passes again and the ban policy ends the suspension.").into()

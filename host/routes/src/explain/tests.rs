@@ -155,9 +155,7 @@ impl Run {
         let first = text.lines().nth(1).unwrap();
         if hot.queue_state.is_queued() {
             self.expect(first, "served in round", hot.presence == Presence::Up);
-            assert!(
-                hot.presence == Presence::Up || first.contains("last served at") || first.contains("not served yet")
-            );
+            assert!(hot.presence == Presence::Up || first.contains("last up at") || first.contains("never been up"));
         }
     }
 

@@ -72,10 +72,13 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     tab.see(".groups .good", MARKUP);
     tab.wait_for("!document.querySelector('main :is(img, b, code, button)')");
     tab.wait_for(
-        r"!/super|round|follower|standing|validator|points|polic|settings/i.test(document.title + document.body.innerText)",
+        r"!/super|round|follower|standing|validator|points|pool|polic|settings/i.test(document.title + document.body.innerText)",
     );
     // The test can run at midnight.
     tab.wait_for("[1, 2].includes(document.querySelectorAll('.days .day').length)");
+    let tones = "import('./console/parts/days.js').then(({ toneOfDay }) => [60e3, 20 * 3600e3].map(longest_pause_ms => \
+        toneOfDay({ up: 9, down: 0, suspect: 0, out: 0, maintenance: 0, unknown: 0, longest_pause_ms }, [90, 50])))";
+    assert_eq!(tab.0.evaluate(tones).unwrap(), json!(["good", "doubt"]), "a day that the supers missed is not green");
     tab.use_phone();
     tab.see_without_overflow(api, "", "td", "bonn");
 }

@@ -184,7 +184,7 @@ fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, sta
         if member.hot.standing == Standing::Banned {
             notes.push(format!("until round {}", member.hot.until));
         } else if !member.hot.queue_state.is_queued() {
-            notes.push("not in the queue".into());
+            notes.push("absent".into());
         }
     }
     Row {

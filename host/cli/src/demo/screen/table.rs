@@ -4,7 +4,8 @@ use crate::text::{Columns, NONE};
 use commands::text::wrap::{sanitize, text_width};
 use kernel::Standing;
 
-const HEADINGS: [&str; 10] = ["name", "key", "seen", "standing", "strikes", "earned", "wallet", "penalties", "rtt", ""];
+const HEADINGS: [&str; 10] =
+    ["name", "key", "seen", "standing", "strikes", "balance", "wallet", "penalties", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.
 const OPTIONAL_COLUMNS: [&str; 3] = ["key", "rtt", "wallet"];
 /// Space for the notes, such as `silent, until round 11`. It is always reserved, so that columns do not come and go.
@@ -146,9 +147,9 @@ pub(super) mod tests {
     #[test]
     fn the_table_has_a_row_for_each_follower() {
         let expected = [
-            "name        key       seen  standing  strikes  earned  wallet  penalties  rtt",
-            "follower-1  8a88e3dd  up    good      0        10      0       0          0.3 ms",
-            "follower-2  8a88e3dd  -     banned    0        10      0       0          -       until round 11",
+            "name        key       seen  standing  strikes  balance  wallet  penalties  rtt",
+            "follower-1  8a88e3dd  up    good      0        10       0       0          0.3 ms",
+            "follower-2  8a88e3dd  -     banned    0        10       0       0          -       until round 11",
         ];
         assert_eq!(plain(&good_and_banned()), expected);
         assert_eq!(fitted(&good_and_banned(), 120, 3), expected);
@@ -159,9 +160,9 @@ pub(super) mod tests {
         assert_eq!(
             fitted(&good_and_banned(), 80, 3),
             [
-                "name        seen  standing  strikes  earned  penalties",
-                "follower-1  up    good      0        10      0",
-                "follower-2  -     banned    0        10      0          until round 11",
+                "name        seen  standing  strikes  balance  penalties",
+                "follower-1  up    good      0        10       0",
+                "follower-2  -     banned    0        10       0          until round 11",
             ]
         );
     }

@@ -296,7 +296,7 @@ async fn a_failure_without_a_strike_is_explained() {
     let excused = rig.read(&path(1, "")).await;
     let lines = sentences(&excused);
     assert!(
-        lines[0].starts_with("follower-1 failed its check: 3 days behind, limit 6 h. It last served at"),
+        lines[0].starts_with("follower-1 failed its check: 3 days behind, limit 6 h. It was last up at"),
         "{lines:#?}"
     );
     assert!(lines[1].contains("is excused (patience)") && lines[2].contains(&format!("until round {until}, at")));

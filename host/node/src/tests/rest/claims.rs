@@ -1,4 +1,5 @@
-use axum::http::StatusCode;
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use kernel::base::envelope::{CLAIM_TYPE, PARTIAL_TYPE};
@@ -125,6 +126,21 @@ async fn an_over_claim_costs_its_penalty_once() {
     let metrics = rig.get("/metrics").await.text;
     assert!(metrics.contains("pingward_claims_total{outcome=\"overclaim\"} 1"), "one penalty: {metrics}");
     assert!(metrics.contains("pingward_claims_total{outcome=\"repeated\"} 2"), "{metrics}");
+}
+
+#[tokio::test]
+async fn an_over_claim_uses_up_its_idempotency_key() {
+    let rig = rig_with_earnings().await;
+    rig.raise_level().await;
+    let claim = async |idempotency_key: &str, sequence, amount: u64| {
+        let body = signed_claim(1, &payload(&rig, sequence, amount)).to_string();
+        let request = Request::post("/v1/claims").header("idempotency-key", idempotency_key);
+        rig.ask(request.body(Body::from(body)).unwrap()).await
+    };
+    assert_eq!(claim("the-first-key-of-a-claim", 1, 130).await.code(), "overclaim");
+    assert_eq!(claim("the-first-key-of-a-claim", 2, 20).await.code(), "key_used");
+    claim("the-second-key-of-a-claim", 2, 20).await.ok();
+    assert_eq!(balances(&rig, 1), (0, 20));
 }
 
 #[tokio::test]

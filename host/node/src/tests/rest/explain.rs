@@ -60,9 +60,9 @@ async fn the_first_line_says_what_happened_with_or_without_a_strike() {
     rig.settle_with(&[1, 2, 3, 4, 5, 6], rig.group.now_ms(), |report, _| report.guard_result.causes = cause::MISSING)
         .await;
     for (follower, opening, condition) in [
-        (1, "follower-1 was connected, but did not answer. It last served at", "doubtful"),
+        (1, "follower-1 was connected, but did not answer. It was last up at", "doubtful"),
         (7, &format!("follower-7 served in round {}.", round.next()), "up"),
-        (8, "follower-8 was not connected. It last served at", "out"),
+        (8, "follower-8 was not connected. It was last up at", "out"),
     ] {
         let explanation = rig.read(&path(follower, "")).await;
         assert!(sentences(&explanation)[0].starts_with(opening), "{explanation:#}");
@@ -184,7 +184,10 @@ async fn a_ban_by_an_operator_is_not_blamed_on_the_policy() {
     let explanation = rig.read(&path(1, "")).await;
     assert_says(&explanation, &banned);
     assert_eq!(causes(&explanation), ["operator", "banned", "object"]);
-    assert_says(&rig.read(&path(1, "?round=1")).await, &["was not in the queue", "The node was banned in round 2."]);
+    assert_says(
+        &rig.read(&path(1, "?round=1")).await,
+        &["was absent or had not joined yet", "The node was banned in round 2."],
+    );
     assert_eq!(rig.get(&path(1, "?round=18446744073709551615")).await.code(), "unknown_round");
 }
 

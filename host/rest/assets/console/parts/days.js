@@ -56,7 +56,7 @@ export const nodeDays = (days) =>
   since(days, ({ up, down, suspect, out, maintenance, unknown }) => up + down + suspect + out + maintenance + unknown > 0);
 
 /** The colour of a day. Only rounds that were surely not up make it yellow or red. */
-function toneOfDay({ up, down, suspect, out, maintenance, unknown, longest_pause_ms: pauseMs }, [good, fair]) {
+export function toneOfDay({ up, down, suspect, out, maintenance, unknown, longest_pause_ms: pauseMs }, [good, fair]) {
   const failed = down + out;
   const counted = up + failed + suspect;
   if (counted === 0) return maintenance > 0 ? "info" : "plain";

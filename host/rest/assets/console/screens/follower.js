@@ -14,7 +14,7 @@ import { Strip } from "../parts/strip.js";
 
 const ROUNDS = 100;
 const POINTS = [
-  { label: "Earned", color: "info", value: (round) => round.earned },
+  { label: "Balance", color: "info", value: (round) => round.earned },
   { label: "Wallet", color: "good", value: (round) => round.wallet },
 ];
 const STANDING_TEXTS = {
