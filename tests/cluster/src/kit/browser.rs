@@ -88,7 +88,8 @@ impl Browser {
         let url = url.replace("127.0.0.1", HOST);
         let result = self.call("Page.navigate", &json!({ "url": url }))?;
         ensure!(result["errorText"].is_null(), "{url}: {result}");
-        self.wait_for(&format!("location.href === {}", json!(url))).map(drop)
+        // A screen can add its own parameters to the address at once.
+        self.wait_for(&format!("location.href === {0} || location.href.startsWith({0} + '?')", json!(url))).map(drop)
     }
 
     /// The value of a JavaScript expression, or of its promise.
