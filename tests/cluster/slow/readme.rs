@@ -256,7 +256,7 @@ fn check_output(line: &str, printed: &str) {
             &["seen at 12:00", "signed by", "signed"]
         }
         _ if line.starts_with("pingward audit") => &["confirmed: no difference"],
-        _ if line.starts_with("pingward verify statement") => &["valid: 1 statement", "earned"],
+        _ if line.starts_with("pingward verify statement") => &["valid: 1 statement", "balance"],
         _ if line.starts_with("pingward verify all") => &["valid: "],
         _ if line.starts_with("pingward verify") => &["valid: signed by"],
         _ if line.starts_with("pingward record list") => &["sequence", "signed", "14"],
