@@ -16,6 +16,7 @@
 //! | 5 | release 0.6.0, see below |
 //! | 6 | release 0.7.0, see below |
 //! | 7 | release 0.8.0, see below |
+//! | 8 | release 0.9.0, see below |
 //!
 //! To add a level: add its constant and make it [`FeatureLevel::NEWEST`], test for it with [`State::has_level`]
 //! wherever `apply` changes its behaviour, and describe it here. The stored state then gets a new format automatically,
@@ -140,8 +141,10 @@ impl FeatureLevel {
     pub const SIX: Self = Self(6);
     /// The first level after release 0.7.0.
     pub const SEVEN: Self = Self(7);
+    /// The first level after release 0.8.0.
+    pub const EIGHT: Self = Self(8);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::SEVEN;
+    pub const NEWEST: Self = Self::EIGHT;
 }
 
 impl fmt::Display for FeatureLevel {
