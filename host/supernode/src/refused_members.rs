@@ -90,7 +90,9 @@ mod tests {
         let (mut state, refused) = (State::default(), RefusedMembers::default());
         let joins = [(placed, "a"), (unplaced, "b")].map(|(node, name)| Command::Join(testing::join(node, name, 0)));
         let create = testing::create(testing::creation(founder, Settings::default(), 0));
-        for (index, command) in (1..).zip([create].into_iter().chain(joins)) {
+        for (index, command) in
+            (1..).zip([create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0)].into_iter().chain(joins))
+        {
             state.apply(LogIndex(index), &command).reply.unwrap();
         }
         for node in [placed, unplaced, stranger] {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use kernel::{Command, CreateCluster, NodeId, Reply, Settings, Super, testing};
+use kernel::{Command, CreateCluster, FeatureLevel, NodeId, Reply, Settings, Super, testing};
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -63,6 +63,7 @@ pub(crate) async fn form_group(folder: &Path, initial_commands: Vec<Command>) ->
         let running_super = open(identity, listener).await?;
         match supers.first() {
             None => {
+                propose(&running_super.group, testing::raise_level(FeatureLevel::NEWEST, NOW_MS)).await?;
                 for command in &initial_commands {
                     propose(&running_super.group, command.clone()).await?;
                 }

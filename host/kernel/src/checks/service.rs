@@ -528,9 +528,9 @@ mod tests {
         let declared = |scheme, level| {
             Service { scheme: Some(scheme), ..Service::default() }.as_declared_at(level).unwrap().scheme
         };
-        assert_eq!(declared(Transport::Https, FeatureLevel::SEVEN), Some(Transport::Https));
+        assert_eq!(declared(Transport::Https, FeatureLevel::NEWEST), Some(Transport::Https));
         assert_eq!(
-            [declared(Transport::Http, FeatureLevel::SEVEN), declared(Transport::Https, FeatureLevel::SIX)],
+            [declared(Transport::Http, FeatureLevel::NEWEST), declared(Transport::Https, FeatureLevel::SIX)],
             [None; 2]
         );
     }

@@ -84,8 +84,7 @@ impl World {
     pub(crate) fn with_checks_at(level: FeatureLevel, mode: &str, members: &str) -> Self {
         let mut settings = Settings::default();
         settings.set("checks.mode", mode).unwrap();
-        let mut world = Self::create(settings, &["flat", "strikes"]);
-        world.raise_level(level);
+        let mut world = Self::at_level(level, settings, &["flat", "strikes"]);
         world.activate_check("check");
         for (member, port) in members.chars().zip(8_000..) {
             world.declare(&member.to_string(), service(port)).reply.unwrap();

@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_level_never_falls() {
-        let mut world = World::create(Settings::default(), &[]);
+        let mut world = World::at_level(FeatureLevel(0), Settings::default(), &[]);
         let raise = |level| Command::RaiseLevel(RaiseLevel { level: FeatureLevel(level), now_ms: 0 });
         for (level, expected) in [(2, 2), (1, 2), (2, 2), (3, 3)] {
             world.apply(raise(level)).reply.unwrap();

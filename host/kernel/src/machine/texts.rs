@@ -60,17 +60,14 @@ fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureL
 mod tests {
     use super::*;
     use crate::scripts::world::World;
-    use crate::{AuthMethod, Command, Compensation, NodeId, Points, RaiseLevel, RoundId, Settings};
+    use crate::{AuthMethod, Command, Compensation, NodeId, Points, RoundId, Settings};
 
     #[test]
     fn texts_that_change_the_layout_are_refused_from_level_5_on() {
         let (text, node) = ("12\u{200f} - 34", NodeId([7; 32]));
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: text.into() };
-        let [earlier, mut world] = [FeatureLevel::FOUR, FeatureLevel::FIVE].map(|level| {
-            let mut world = World::create(Settings::default(), &[]);
-            world.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 })).reply.unwrap();
-            world
-        });
+        let [earlier, mut world] =
+            [FeatureLevel::FOUR, FeatureLevel::NEWEST].map(|level| World::at_level(level, Settings::default(), &[]));
         for (reason, operation, name) in [
             (text, Operation::Ban { node, rounds: 1 }, "the reason: "),
             ("outage", Operation::Compensate(vec![line]), "the reason of line 1: "),
@@ -80,18 +77,18 @@ mod tests {
             let Err(Rejection::Malformed { what }) = world.apply(Command::Operate(operate)).reply else { panic!() };
             assert!(what.starts_with(name) && what.ends_with("character 3 is a direction mark (U+200F)"), "{what}");
         }
-        assert!(check_public_reason(text, REASON_CHARS, FeatureLevel::FIVE).is_err());
+        assert!(check_public_reason(text, REASON_CHARS, FeatureLevel::NEWEST).is_err());
         assert_eq!(check_public_reason(text, REASON_CHARS, FeatureLevel::FOUR), Ok(()));
     }
 
     #[test]
     fn the_limit_of_a_reason_counts_characters_from_level_5_on() {
         let (longest, too_long) = ("я".repeat(REASON_CHARS), "я".repeat(REASON_CHARS + 1));
-        let mut world = World::create(Settings::default(), &[]);
+        let mut world = World::at_level(FeatureLevel::FOUR, Settings::default(), &[]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
         let node = crate::scripts::world::node("A");
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: longest.clone() };
-        for (level, is_accepted) in [(FeatureLevel::FOUR, false), (FeatureLevel::FIVE, true)] {
+        for (level, is_accepted) in [(FeatureLevel::FOUR, false), (FeatureLevel::NEWEST, true)] {
             world.raise_level(level);
             assert_eq!(world.operate(&longest, Operation::Ban { node, rounds: 1 }).reply.is_ok(), is_accepted);
             assert_eq!(world.operate("", Operation::Compensate(vec![line.clone()])).reply.is_ok(), is_accepted);

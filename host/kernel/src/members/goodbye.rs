@@ -135,9 +135,12 @@ mod tests {
     use crate::{Command, RowWrite, Settings, testing};
 
     /// A cluster with the member A, whose super has reported.
-    fn cluster(level: FeatureLevel) -> World {
-        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
-        world.raise_level(level);
+    fn cluster() -> World {
+        cluster_at(FeatureLevel::NEWEST)
+    }
+
+    fn cluster_at(level: FeatureLevel) -> World {
+        let mut world = World::at_level(level, Settings::default(), &["flat", "strikes"]);
         world.apply(Command::Join(world.join("A")));
         world.settle(&SimulatedRound::default());
         settle(&mut world, Presence::Up, 1);
@@ -159,7 +162,26 @@ mod tests {
     }
 
     #[test]
-    fn only_a_member_that_was_not_seen_since_an_outage_leaves_without_a_strike() {
+    fn a_member_is_unseen_from_an_outage_until_its_next_ping() {
+        use Presence::{Down, Unknown, Up};
+        for (rounds, is_unseen) in [
+            ([(Unknown, 2), (Unknown, 2)], true),
+            ([(Unknown, 1), (Unknown, 1)], false),
+            ([(Unknown, 2), (Up, 2)], false),
+            ([(Up, 2), (Unknown, 2)], false),
+            ([(Down, 1), (Unknown, 2)], false),
+        ] {
+            let mut world = cluster();
+            for (presence, open_since_ms) in rounds {
+                settle(&mut world, presence, open_since_ms);
+            }
+            assert_eq!(world.state.members[&node("A")].hot.is_unseen_since_outage, is_unseen, "{rounds:?}");
+        }
+    }
+
+    /// At later levels, the merge gives this excuse, and not the settlement.
+    #[test]
+    fn at_level_6_only_a_member_that_was_not_seen_since_an_outage_leaves_without_a_strike() {
         use Presence::{Down, Unknown, Up};
         for (level, rounds, leaves) in [
             (FeatureLevel::SIX, &[(Unknown, 2), (Unknown, 2)][..], true),
@@ -169,7 +191,7 @@ mod tests {
             (FeatureLevel::SIX, &[(Up, 2), (Unknown, 2)], false),
             (FeatureLevel::SIX, &[(Down, 1), (Unknown, 2)], false),
         ] {
-            let mut world = cluster(level);
+            let mut world = cluster_at(level);
             for (presence, open_since_ms) in rounds {
                 settle(&mut world, *presence, *open_since_ms);
             }
@@ -182,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_failure_of_a_minority_is_no_outage() {
-        let mut meta = cluster(FeatureLevel::SIX).state.meta;
+        let mut meta = cluster().state.meta;
         let seats = || (0..3).map(crate::Seat);
         meta.seats = seats().map(|seat| crate::round::SeatRow { seat, ..meta.seats[0].clone() }).collect();
         for failed in 0..=3 {
@@ -198,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_goodbye_over_the_limit_is_answered_as_such_and_a_repeated_one_counts_once() {
-        let (mut world, node) = (cluster(FeatureLevel::SIX), node("A"));
+        let (mut world, node) = (cluster(), node("A"));
         for _ in 0..GOODBYES {
             assert_eq!(world.state.answer_goodbye(&node, world.now_ms), None);
             for _ in 0..2 {

@@ -178,7 +178,6 @@ mod tests {
     #[test]
     fn a_member_that_no_policy_bans_leaves_the_queue_after_a_long_absence() {
         let mut world = World::create(Settings { interval_ms: 3_600_000, forget_days: 1, ..Settings::default() }, &[]);
-        world.raise_level(FeatureLevel::FIVE);
         world.apply(Command::Join(world.join("A")));
         (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
         let mut absent_rounds = 0;

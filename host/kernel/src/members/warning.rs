@@ -76,12 +76,11 @@ Warning::new(WarningCause::Outdated, text)
 #[cfg(test)]
 mod tests {
     use crate::scripts::world::{SimulatedRound, World, node};
-    use crate::{Command, FeatureLevel, Operation, RaiseLevel, SettingChange, Settings};
+    use crate::{Command, Operation, SettingChange, Settings};
 
     #[test]
     fn a_member_is_warned_about_missing_pay_and_about_a_version_that_will_be_rejected() {
         let mut world = World::create(Settings::default(), &["flat", "strikes"]);
-        world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
         let join = world.join("A");
         world.apply(Command::Join(join));
         world.settle(&SimulatedRound::default());

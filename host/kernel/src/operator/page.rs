@@ -100,12 +100,11 @@ impl State {
 mod tests {
     use super::*;
     use crate::scripts::world::World;
-    use crate::{FeatureLevel, Operation, Settings};
+    use crate::{Operation, Settings};
 
     #[test]
     fn each_text_is_set_kept_or_cleared_alone_and_stays_plain() {
         let mut world = World::create(Settings::default(), &[]);
-        world.raise_level(FeatureLevel::NEWEST);
         let mut set = |change: PageChange| {
             let reply = world.operate("", Operation::SetPage(change.into())).reply;
             reply.map(|_| world.state.meta.page.clone().unwrap_or_default())

@@ -449,12 +449,14 @@ mod tests {
 
     #[test]
     fn points_are_issued_and_taken_only_within_the_range_of_balances() {
-        let mut meta = Meta { treasury: Points(3 - i64::MAX), ..Meta::default() };
-        let mut hot = Hot::default();
-        assert_eq!(meta.issue(&mut hot, Points(10)), Points(3));
-        assert_eq!(meta.issue(&mut hot, Points(10)), Points::ZERO);
-        assert_eq!((meta.treasury, hot.earned), (Points(-i64::MAX), Points(3)));
-        assert_eq!(meta.take(&mut hot, Points(i64::MAX)), Points(3));
-        assert_eq!(meta.take(&mut hot, Points(-1)), Points::ZERO);
+        for (level, limit) in [(FeatureLevel(0), i64::MAX), (FeatureLevel::NEWEST, (1 << 53) - 1)] {
+            let mut meta = Meta { level, treasury: Points(3 - limit), issued: Points(limit - 3), ..Meta::default() };
+            let mut hot = Hot::default();
+            assert_eq!(meta.issue(&mut hot, Points(10)), Points(3));
+            assert_eq!(meta.issue(&mut hot, Points(10)), Points::ZERO);
+            assert_eq!((meta.treasury, hot.earned), (Points(-limit), Points(3)));
+            assert_eq!(meta.take(&mut hot, Points(i64::MAX)), Points(3));
+            assert_eq!(meta.take(&mut hot, Points(-1)), Points::ZERO);
+        }
     }
 }

@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn the_oldest_retirements_are_dropped_beyond_the_limit() {
-        let mut state = State::default();
+        let mut state = World::create(Settings::default(), &[]).state;
         let key = |number: u64| node(&number.to_string());
         for number in 0..RETIRED_KEYS as u64 + 3 {
             let wallet = Wallet { empty_since_ms: Some(0), retired_ms: Some(number), ..Wallet::default() };

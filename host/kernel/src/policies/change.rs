@@ -60,8 +60,7 @@ mod tests {
 
     /// The kinds and policies of all lines, in a cluster that activates a policy, takes it back, and lets it fail.
     fn changes(level: FeatureLevel) -> Vec<(PolicyChangeKind, Digest, Digest)> {
-        let mut world = World::create(Settings::default(), &["flat"]);
-        world.raise_level(level);
+        let mut world = World::at_level(level, Settings::default(), &["flat"]);
         world.settle(&SimulatedRound::default());
         world.stage("count", true);
         let activate = Operation::Activate { slot: Slot::Reward, policy: policy("count"), round: None };
@@ -90,14 +89,13 @@ mod tests {
             on(Activation),
             back(AutomaticRollback),
         ];
-        assert_eq!(changes(FeatureLevel::FIVE), expected);
+        assert_eq!(changes(FeatureLevel::NEWEST), expected);
         assert_eq!(changes(FeatureLevel::FOUR), [], "supers of earlier releases store the same rows");
     }
 
     #[test]
     fn the_line_of_a_setting_has_the_length_of_a_round() {
         let mut world = World::create(Settings::default(), &[]);
-        world.raise_level(FeatureLevel::FIVE);
         let change = SettingChange { key: "guardrails.probation_rounds".into(), value: "4".into() };
         let line = lines(world.operate("", Operation::ChangeSettings(vec![change]))).remove(0);
         assert_eq!((&*line.from, &*line.to, line.interval_ms), ("10", "4", Some(10_000)));

@@ -105,10 +105,8 @@ mod tests {
     use crate::scripts::world::{SimulatedRound, World, policy};
     use crate::{Operation, Settings};
 
-    fn world(interval_ms: u64, level: FeatureLevel) -> World {
-        let mut world = World::create(Settings { interval_ms, ..Settings::default() }, &["row:3,5"]);
-        world.raise_level(level);
-        world
+    fn world(interval_ms: u64) -> World {
+        World::create(Settings { interval_ms, ..Settings::default() }, &["row:3,5"])
     }
 
     fn settle(world: &mut World, rounds: usize, ban_fault: Option<FaultKind>) {
@@ -120,7 +118,7 @@ mod tests {
     #[test]
     fn one_fault_is_recent_for_fifteen_minutes_and_at_least_ten_rounds() {
         for (interval_ms, rounds) in [(60_000, 15), (3_600_000, 10)] {
-            let mut world = world(interval_ms, FeatureLevel::SEVEN);
+            let mut world = world(interval_ms);
             settle(&mut world, 1, Some(FaultKind::Deadline));
             settle(&mut world, rounds - 1, None);
             assert!(world.state.is_failing(Slot::Ban) && !world.state.is_failing(Slot::Reward));
@@ -132,7 +130,7 @@ mod tests {
 
     #[test]
     fn an_automatic_rollback_is_recent_for_a_day_and_listed_until_an_activation() {
-        let mut world = world(3_600_000, FeatureLevel::SEVEN);
+        let mut world = world(3_600_000);
         settle(&mut world, 4, Some(FaultKind::Trap));
         settle(&mut world, 23, None);
         assert_ne!(world.state.slot(Slot::Ban).row.active, Some(policy("row:3,5")));
@@ -152,7 +150,6 @@ mod tests {
     #[test]
     fn a_fault_of_the_active_policy_comes_before_an_earlier_rollback() {
         let mut world = World::create(Settings::default(), &["strikes"]);
-        world.raise_level(FeatureLevel::SEVEN);
         world.stage("row:3,5", true);
         world.operate("", Operation::Activate { slot: Slot::Ban, policy: policy("row:3,5"), round: None });
         settle(&mut world, 2, None);
@@ -165,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_rewind_moves_the_time_of_a_failure() {
-        let mut world = world(10_000, FeatureLevel::SEVEN);
+        let mut world = world(10_000);
         settle(&mut world, 1, Some(FaultKind::Trap));
         world.state.rewind_failures(5, &mut Effects::default());
         assert_eq!(world.state.slot(Slot::Ban).row.failures()[0].time_ms, 5);
@@ -173,7 +170,7 @@ mod tests {
 
     #[test]
     fn an_earlier_level_stores_no_failure_but_knows_the_last_rounds() {
-        let mut world = world(10_000, FeatureLevel::SIX);
+        let mut world = World::at_level(FeatureLevel::SIX, Settings::default(), &["row:3,5"]);
         settle(&mut world, 1, Some(FaultKind::Trap));
         settle(&mut world, 1, None);
         assert!(world.state.is_failing(Slot::Ban));

@@ -158,11 +158,11 @@ mod tests {
     use crate::policies::PolicyRow;
     use crate::policies::decide::Slot;
     use crate::scripts::world::{World, policy};
-    use crate::{Command, Digest, FeatureLevel, RaiseLevel, Settings};
+    use crate::{Digest, FeatureLevel, Settings};
 
     #[test]
     fn strikes_are_kept_by_the_same_component_or_a_named_schema() {
-        let mut world = World::create(Settings::default(), &["row:3,5"]);
+        let world = World::create(Settings::default(), &["row:3,5"]);
         let row = world.state.policies[&policy("row:3,5")].clone();
         let mut config = row.clone();
         config.config = r#"{"limit":4}"#.into();
@@ -173,8 +173,8 @@ mod tests {
             named.description.memory_schema = schema.into();
             named
         };
-        assert!(world.state.inherits(&row, &other), "feature level 0 always keeps strikes");
-        world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 })).reply.unwrap();
+        let older = World::at_level(FeatureLevel(0), Settings::default(), &[]);
+        assert!(older.state.inherits(&row, &other), "feature level 0 always keeps strikes");
         let inherits = |old: &PolicyRow, new: &PolicyRow| world.state.inherits(old, new);
         assert!(inherits(&row, &config));
         assert!(!inherits(&row, &other) && !inherits(&row, &named("misses in a row")));

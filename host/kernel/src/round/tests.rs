@@ -14,8 +14,8 @@ use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Fault, Slot};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
-    ClusterEvent, Command, LogIndex, Move, NodeId, Operation, ProtocolVersion, Reply, RoundRecord, Settings, Settle,
-    Standing, State,
+    ClusterEvent, Command, FeatureLevel, LogIndex, Move, NodeId, Operation, ProtocolVersion, Reply, RoundRecord,
+    Settings, Settle, Standing, State,
 };
 
 /// The interval between rounds, µs.
@@ -107,6 +107,7 @@ impl Sim {
         };
         let settings = Settings { interval_ms: I / 1_000, ..Settings::default() };
         sim.apply(testing::create(testing::creation(row(0).holder.node, settings, 0)));
+        sim.apply(testing::raise_level(FeatureLevel::NEWEST, 0));
         for seat in 1..seats {
             sim.state.meta.seats.push(SeatRow { open_since_ms: 0, ..row(seat) });
         }

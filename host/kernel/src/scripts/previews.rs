@@ -40,8 +40,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
     let levels = [FeatureLevel(0), FeatureLevel::FIVE].into_iter().chain([FeatureLevel::NEWEST; 4]);
     for (level, seed) in levels.zip(1..) {
         let settings = Settings { interval_ms: 3_600_000, forget_days: 5, ..Settings::default() };
-        let mut world = World::create(settings, &["flat", "strikes:2,3,5,60"]);
-        world.raise_level(level);
+        let mut world = World::at_level(level, settings, &["flat", "strikes:2,3,5,60"]);
         let (mut generator, mut random) = (CommandGenerator(Random::new(seed)), Random::new(seed + 100));
         for step in 0..COMMANDS {
             let mut command = generator.command(&mut world);

@@ -19,7 +19,7 @@ use crate::{
     ReportOutdated, RoundId, RowWrite, Seat, SettingChange, Settings, Settle, Standing, Super, Unready,
 };
 
-const COMMANDS: u32 = 100_000;
+const COMMANDS: u32 = 50_000;
 const SEED: u64 = 0x9e37_79b9;
 const POLICIES: [&str; 12] = [
     "flat",
@@ -37,7 +37,17 @@ const POLICIES: [&str; 12] = [
 ];
 
 #[test]
-fn invariants_hold_over_100_000_random_commands() {
+fn invariants_hold_over_random_commands() {
+    check_invariants(|_| FeatureLevel::NEWEST, 5);
+}
+
+#[test]
+fn invariants_hold_while_a_cluster_is_upgraded_through_all_levels() {
+    check_invariants(|step| FeatureLevel(step * (FeatureLevel::NEWEST.0 + 1) / COMMANDS), 2);
+}
+
+/// Applies random commands. `level_at` returns the feature level for each step.
+fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     let mut settings = Settings::default();
     for (key, value) in [
         ("round.interval_ms", "3600000"),
@@ -53,12 +63,11 @@ fn invariants_hold_over_100_000_random_commands() {
         settings.set_unchecked(key, value).unwrap();
     }
     let mut generator = CommandGenerator(Random::new(SEED));
-    let mut world = World::create(settings, &["flat", "strikes:1,2,3,4"]);
+    let mut world = World::at_level(level_at(0), settings, &["flat", "strikes:1,2,3,4"]);
     let mut case_counts: BTreeMap<&'static str, u32> = BTreeMap::new();
     for step in 0..COMMANDS {
-        if step == COMMANDS / 2 {
-            // The second half uses the newest feature level.
-            world.apply(testing::raise_level(FeatureLevel::NEWEST, 0)).reply.unwrap();
+        if !world.state.has_level(level_at(step)) {
+            world.raise_level(level_at(step));
         }
         let command = generator.command(&mut world);
         if step % 20 == 0 {
@@ -110,7 +119,7 @@ fn invariants_hold_over_100_000_random_commands() {
         "paid out",
         "closed before",
     ] {
-        assert!(case_counts.get(case).is_some_and(|count| *count >= 5), "{case}: {case_counts:?}");
+        assert!(case_counts.get(case).is_some_and(|count| *count >= min_per_case), "{case}: {case_counts:?}");
     }
 }
 

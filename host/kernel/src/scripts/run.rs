@@ -289,8 +289,8 @@ impl ScriptRunner {
         for (key, value) in words.named.iter().filter(|(key, _)| **key != "level") {
             settings.set_unchecked(key, value).map_err(|why| format!("{key}: {why}"))?;
         }
-        self.world = World::create(settings, &words.plain);
-        self.world.raise_level(words.named("level")?.map_or(FeatureLevel::NEWEST, FeatureLevel));
+        let level = words.named("level")?.map_or(FeatureLevel::NEWEST, FeatureLevel);
+        self.world = World::at_level(level, settings, &words.plain);
         Ok(Vec::new())
     }
 

@@ -72,12 +72,20 @@ pub(crate) fn policy(policy_name: &str) -> Digest {
 }
 
 impl World {
-    /// A cluster of one super, with these settings and active policies.
+    /// A cluster of one super at the newest feature level, with these settings and active policies.
     pub(crate) fn create(settings: Settings, policies: &[&str]) -> Self {
+        Self::at_level(FeatureLevel::NEWEST, settings, policies)
+    }
+
+    /// Like [`World::create`], for a test of an earlier level's rules or of an upgrade.
+    pub(crate) fn at_level(level: FeatureLevel, settings: Settings, policies: &[&str]) -> Self {
         let mut world = Self { now_ms: START_MS, term: Term(1), ..Self::default() };
         let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
         world.apply(testing::create(CreateCluster { founder, ..testing::creation(node("super"), settings, START_MS) }));
         world.apply(testing::start_term(1, node("super"), START_MS));
+        if !world.state.has_level(level) {
+            world.raise_level(level);
+        }
         for policy_name in policies {
             world.stage(policy_name, true);
             world.operate("", PolicyUpload::native(policy_name).activation());

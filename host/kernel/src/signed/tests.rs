@@ -9,9 +9,7 @@ use crate::base::envelope::{
 };
 use crate::round::fixture::key;
 use crate::scripts::world::{SimulatedRound, World, node, policy};
-use crate::{
-    Amount, Claim, Command, FeatureLevel, Genesis, Join, Rejection, Reply, RowWrite, Settings, State, Transfer,
-};
+use crate::{Amount, Claim, Command, Genesis, Join, Rejection, Reply, RowWrite, Settings, State, Transfer};
 
 /// The public key with a number.
 pub(crate) fn id(number: u8) -> NodeId {
@@ -39,11 +37,10 @@ pub(crate) fn signed(state: &State, payload_type: &str, signers: &[u8], fields: 
 }
 
 impl World {
-    /// A cluster at the newest feature level, whose members with these keys have each earned points.
+    /// A cluster whose members with these keys have each earned points.
     pub(crate) fn with_keys(members: &[u8]) -> Self {
         let mut world = Self::create(Settings::default(), &["flat", "strikes"]);
         world.checks_proofs = true;
-        world.raise_level(FeatureLevel::NEWEST);
         for number in members {
             world.join_key(*number).unwrap();
         }

@@ -256,8 +256,8 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_another_super_changes_nothing_until_it_is_changed() {
-        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+    fn at_level_1_the_file_of_another_super_changes_nothing_until_it_is_changed() {
+        let mut world = World::at_level(FeatureLevel(0), Settings::default(), &["flat", "strikes"]);
         assert_eq!(read_file_setting(&mut world, "4"), 4, "the founder's file, at feature level 0");
         world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
         assert_eq!(read_file_setting(&mut world, "5"), 5, "the founder's file, still the only super");
@@ -393,7 +393,9 @@ mod tests {
 
     #[test]
     fn a_restore_by_release_0_1_0_is_replayed_as_it_was() {
-        let mut world = with_members(Settings::default(), &["A"]);
+        let mut world = World::at_level(FeatureLevel(0), Settings::default(), &[]);
+        world.apply(Command::Join(world.join("A"))).reply.unwrap();
+        world.settle(&SimulatedRound::default());
         let queue = world.state.queue.clone();
         world.apply(restore_at("new", 99, FeatureLevel::default())).reply.unwrap();
         assert_eq!((world.state.queue.clone(), world.state.meta.restored.clone()), (queue, None));

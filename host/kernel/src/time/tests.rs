@@ -11,8 +11,7 @@ use crate::policies::decide::{Slot, flag};
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::supers::permits::TrustedRole;
 use crate::{
-    Command, Digest, Genesis, Leave, Operation, Points, RaiseLevel, Restore, RowWrite, Settings, Transfer, Transferred,
-    testing,
+    Command, Digest, Genesis, Leave, Operation, Points, Restore, RowWrite, Settings, Transfer, Transferred, testing,
 };
 
 const ROUND: i64 = 10_000;
@@ -31,12 +30,11 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        Self::at_level(FeatureLevel::FIVE)
+        Self::at_level(FeatureLevel::NEWEST)
     }
 
     fn at_level(level: FeatureLevel) -> Self {
-        let mut world = World::create(Settings::default(), &["strikes", "flat"]);
-        world.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }));
+        let mut world = World::at_level(level, Settings::default(), &["strikes", "flat"]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
         let mut cluster = Self { world, clock: Clock::default(), true_ms: START_MS, is_excused: false };
         cluster.restart(0);
@@ -121,7 +119,7 @@ impl Cluster {
 
 #[test]
 fn a_leader_with_a_wrong_clock_does_not_move_the_time_even_at_a_start() {
-    for level in [FeatureLevel::FOUR, FeatureLevel::FIVE] {
+    for level in [FeatureLevel::FOUR, FeatureLevel::NEWEST] {
         for wrong in [2 * HOUR, -2 * HOUR, 20_000, -20_000] {
             let mut cluster = Cluster::at_level(level);
             cluster.restart(HOUR);
@@ -131,7 +129,7 @@ fn a_leader_with_a_wrong_clock_does_not_move_the_time_even_at_a_start() {
             assert_eq!((cluster.error_ms(), cluster.meta().clock_offsets_ms()), (0, &[][..]), "{wrong}");
             let off_ms = cluster.clock.stamp(cluster.at(wrong), cluster.now_us()).off_ms;
             assert_eq!(off_ms, Some(wrong).filter(|ms| ms.abs() >= HOUR));
-            assert_eq!(cluster.meta().time.is_some(), level == FeatureLevel::FIVE);
+            assert_eq!(cluster.meta().time.is_some(), level == FeatureLevel::NEWEST);
         }
     }
 }
@@ -301,7 +299,7 @@ fn an_operator_rewinds_the_time_to_the_clocks() {
 fn a_restore_with_a_wrong_clock_is_taken_back_too() {
     let mut cluster = Cluster::new();
     let founder = cluster.meta().seats[0].holder.clone();
-    let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: cluster.at(DAY), level: FeatureLevel::FIVE };
+    let restore = Restore { genesis: Genesis([9; 16]), founder, now_ms: cluster.at(DAY), level: FeatureLevel::NEWEST };
     cluster.world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     cluster.restart(0);
     cluster.run(ROUND, &[0]);

@@ -11,7 +11,7 @@ use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StorageHelper};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{Disk, LogPosition, Membership, SpoolLocation, Store, Vote};
 
-use super::{Disks, PLENTY, create_cluster, identity, join, replica, start_term};
+use super::{Disks, PLENTY, create_cluster, identity, join, newest_level, replica, start_term};
 use crate::types::{RaftEntry, Types, place, raft_membership, raft_place, raft_vote, vote};
 use crate::{BlockingMode, OpenReplica, ReplicaFiles};
 
@@ -64,6 +64,7 @@ impl Driver {
                 EntryPayload::Membership(raft_membership(Membership { voters: vec![voters], replicas }).unwrap())
             }
             (1, _) => EntryPayload::Normal(create_cluster().into()),
+            (2, _) => EntryPayload::Normal(newest_level().into()),
             (_, 1) => EntryPayload::Blank,
             (_, 2) => EntryPayload::Normal(start_term(index).into()),
             _ => EntryPayload::Normal(join(self.random.below(500)).into()),

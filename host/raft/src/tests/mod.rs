@@ -10,7 +10,7 @@ mod suite;
 
 use std::sync::Arc;
 
-use kernel::{ClusterId, Command, CreateCluster, Genesis, Ip, Join, NodeId, Settings, Super, testing};
+use kernel::{ClusterId, Command, CreateCluster, FeatureLevel, Genesis, Ip, Join, NodeId, Settings, Super, testing};
 use store::{Disk, Identity, Replica, SpoolLocation, Store};
 
 use crate::{BlockingMode, OpenReplica, ReplicaFiles};
@@ -61,6 +61,11 @@ fn create_cluster() -> Command {
     let founder = Super { node: key(0), name: "super-0".into(), address: "10.0.0.0:7001".into() };
     let creation = testing::creation(key(0), Settings::default(), NOW_MS);
     testing::create(CreateCluster { cluster: cluster(), founder, ..creation })
+}
+
+/// The command after [`create_cluster`].
+fn newest_level() -> Command {
+    testing::raise_level(FeatureLevel::NEWEST, NOW_MS)
 }
 
 fn start_term(term: u64) -> Command {

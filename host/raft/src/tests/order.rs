@@ -10,12 +10,16 @@ use openraft::{EntryPayload, RaftLogReader};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{Disk, LogFile, LogPosition, SpoolLocation};
 
-use super::{Disks, create_cluster, identity, join};
+use super::{Disks, create_cluster, identity, join, newest_level};
 use crate::types::{RaftEntry, raft_place};
 use crate::{Batch, BlockingMode, OpenReplica, Watcher};
 
 pub(super) fn entry(index: u64) -> RaftEntry {
-    let command = if index == 1 { create_cluster() } else { join(index) };
+    let command = match index {
+        1 => create_cluster(),
+        2 => newest_level(),
+        _ => join(index),
+    };
     let payload = if index == 0 { EntryPayload::Blank } else { EntryPayload::Normal(command.into()) };
     RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
 }
@@ -183,9 +187,9 @@ async fn a_keyframe_is_stored_every_256_rounds() {
     for (blocking, rounds) in [(BlockingMode::OnThreads, 1..900), (BlockingMode::Inline, 900..1_300)] {
         let mut opened = disks.start(blocking);
         let store = Arc::clone(opened.machine.store());
-        let mut commands = vec![(0, None), (1, Some(create_cluster()))];
+        let mut commands = vec![(0, None), (1, Some(create_cluster())), (2, Some(newest_level()))];
         commands.retain(|_| rounds.start == 1);
-        commands.extend(rounds.map(|round| (round + 1, Some(settle(round)))));
+        commands.extend(rounds.map(|round| (round + 2, Some(settle(round)))));
         let entries = commands.into_iter().map(|(index, command)| {
             let payload = command.map_or(EntryPayload::Blank, |command| EntryPayload::Normal(command.into()));
             RaftEntry { log_id: raft_place(LogPosition { term: 1, index }), payload }
@@ -194,7 +198,7 @@ async fn a_keyframe_is_stored_every_256_rounds() {
             opened.machine.apply(tokio_stream::iter([Ok((entry, None))])).await.unwrap();
         }
         assert_eq!(
-            opened.machine.read(|state| state.meta.settled.0) + 1,
+            opened.machine.read(|state| state.meta.settled.0) + 2,
             opened.machine.read(|state| state.meta.applied.0)
         );
         drop((opened.log, opened.machine));

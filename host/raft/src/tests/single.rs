@@ -13,7 +13,7 @@ use openraft::{Config, OptionalSend, Raft, SnapshotPolicy};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{Disk, Replica, Spool, SpoolLocation};
 
-use super::{Disks, create_cluster, identity, join, replica, start_term};
+use super::{Disks, create_cluster, identity, join, newest_level, replica, start_term};
 use crate::types::{RaftVote, Snapshot, Types};
 use crate::{Batch, BlockingMode, LogEnd, Machine, Watcher};
 
@@ -110,6 +110,7 @@ async fn concurrent_commands_share_flushes() {
     let recorder = Arc::new(Recorder::default());
     let (raft, machine, end) = start(&disks, Arc::clone(&recorder)).await;
     write(&raft, create_cluster()).await.unwrap();
+    write(&raft, newest_level()).await.unwrap();
     write(&raft, start_term(1)).await.unwrap();
     assert_eq!(write(&raft, create_cluster()).await, Err(Rejection::AlreadyFounded));
     let before = recorder.applied.lock().unwrap().len();
@@ -148,6 +149,7 @@ async fn a_start_continues_from_the_files_and_the_log_stays_short() {
             assert_eq!(&machine.read(Clone::clone), before, "run {run}");
         } else {
             write(&raft, create_cluster()).await.unwrap();
+            write(&raft, newest_level()).await.unwrap();
         }
         for number in 0..300 {
             let _ = write(&raft, join(run * 1_000 + number)).await;
@@ -172,6 +174,7 @@ async fn a_disk_failure_stops_the_group() {
     let disks = Disks { log: Disk::lossy(&LossyDisk::new(&power)), state: Disk::lossy(&LossyDisk::new(&power)) };
     let (raft, machine, _end) = start(&disks, Arc::default()).await;
     write(&raft, create_cluster()).await.unwrap();
+    write(&raft, newest_level()).await.unwrap();
     let before = machine.read(Clone::clone);
     power.fail_at(1, Failure::Refusal);
     assert!(raft.client_write(join(1).into()).await.is_err());

@@ -192,7 +192,7 @@ mod tests {
         // kernel do not change the fixture.
         let any = |draw: &mut Draw| StoredCommand {
             deduplicated: draw.number(),
-            command: Cow::Owned(Player::new(draw.next()).command()),
+            command: Cow::Owned(Player::at_level(FeatureLevel(0), draw.next()).command()),
         };
         check::round_trip(any, |row| encode(TABLE, row), |row| decode(TABLE, 0, row), "dd40a09060e89e24");
     }
@@ -202,7 +202,7 @@ mod tests {
         let mut player = Player::new(8);
         for _ in 0..200 {
             let command = player.step().entry.command;
-            for level in [FeatureLevel::FOUR, FeatureLevel::FIVE] {
+            for level in [FeatureLevel::FOUR, FeatureLevel::NEWEST] {
                 assert_eq!(unpack(0, &pack(&mut Packer::new(), level, &command).unwrap()).unwrap(), command);
             }
         }

@@ -60,7 +60,7 @@ mod tests {
         let any = |draw: &mut Draw| {
             let payload = match draw.below(3) {
                 0 => Payload::Blank,
-                1 => Payload::Command(Arc::new(Player::new(draw.next()).command())),
+                1 => Payload::Command(Arc::new(Player::at_level(kernel::FeatureLevel(0), draw.next()).command())),
                 _ => Payload::Membership(Membership {
                     voters: draw.some(|draw| draw.some(Draw::number)),
                     replicas: draw.some(|draw| (draw.number(), replica(draw))),

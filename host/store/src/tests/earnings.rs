@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use kernel::points::ledger::Account;
 use kernel::time::{AdjustTime, ClockOffsets};
 use kernel::{
-    Amount, Command, Compensation, FeatureLevel, Genesis, LineKind, NodeId, Operation, Points, RaiseLevel, Restore,
-    RoundId, RowWrite, Super,
+    Amount, Command, Compensation, FeatureLevel, Genesis, LineKind, NodeId, Operation, Points, Restore, RoundId,
+    RowWrite, Super, testing,
 };
 
 use super::draw::Draw;
@@ -34,9 +34,9 @@ impl Story {
         Self { start_ms: player.now_ms, player, steps }
     }
 
-    /// About six days at the newest feature level.
+    /// About six days.
     fn week() -> Self {
-        let mut story = Self::new(Player::at_newest_level(11, 40));
+        let mut story = Self::new(Player::with_members(11, 40));
         story.play(400);
         // Random commands rarely lead to compensations and penalties.
         for Earner { node, .. } in story.earners() {
@@ -213,9 +213,7 @@ fn periods_of_deleted_days_are_incomplete() {
 
 #[test]
 fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_rounds() {
-    let mut story = Story::new(Player::with_members(11, 40));
-    let raise = |level| Command::RaiseLevel(RaiseLevel { level, now_ms: 0 });
-    story.accept(raise(FeatureLevel::FOUR));
+    let mut story = Story::new(Player::with_members_at(FeatureLevel::FOUR, 11, 40));
     story.play(900);
     let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default()));
     let first_keys = |store: &Store| {
@@ -228,7 +226,7 @@ fn data_of_earlier_levels_has_exact_days_in_utc_and_gets_subtotals_for_its_round
     for is_upgraded in [false, true] {
         if is_upgraded {
             let stored = story.steps.len();
-            story.accept(raise(FeatureLevel::NEWEST));
+            story.accept(testing::raise_level(FeatureLevel::NEWEST, 0));
             story.play(60);
             for store in [&full, &small] {
                 story.steps[stored..].chunks(3).for_each(|steps| commit(store, steps).unwrap());

@@ -12,7 +12,7 @@ use crate::{Disk, Store};
 
 #[test]
 fn fuzz_commands_and_apply_them() {
-    let (mut player, _) = Player::at_newest_level(1, 5);
+    let (mut player, _) = Player::with_members(1, 5);
     (0..100).for_each(|_| drop(player.step()));
     let state = player.state.clone();
     let mut commands: Vec<_> = (0..60).map(|_| player.command()).collect();
@@ -27,7 +27,7 @@ fn fuzz_commands_and_apply_them() {
 
 #[test]
 fn fuzz_keyframes() {
-    let (mut player, mut steps) = Player::at_newest_level(1, 5);
+    let (mut player, mut steps) = Player::with_members(1, 5);
     steps.extend((0..100).map(|_| player.step()));
     for command in [set_address(&mut player, 0), close(&mut player, "2027-01")] {
         steps.push(player.apply(command));

@@ -1,6 +1,6 @@
 //! History stays within its limit, has no gaps, and its oldest rows are deleted first.
 
-use kernel::{Command, FeatureLevel, LogIndex, RaiseLevel, RoundId, RowWrite};
+use kernel::{FeatureLevel, LogIndex, RoundId, RowWrite, testing};
 
 use super::player::{Player, Step};
 use super::{PLENTY, commit};
@@ -92,16 +92,11 @@ fn settle_rounds(store: &Store, player: &mut Player, rounds: u32) -> Vec<Step> {
     steps
 }
 
-fn raise_level(store: &Store, player: &mut Player, level: FeatureLevel) {
-    commit(store, &[player.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }))]).unwrap();
-}
-
 #[test]
 fn rounds_from_before_and_after_level_5_are_read_and_copied() {
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
-    let (mut player, steps) = Player::with_members(4, 450);
+    let (mut player, steps) = Player::with_members_at(FeatureLevel::FOUR, 4, 450);
     commit(&store, &steps).unwrap();
-    raise_level(&store, &mut player, FeatureLevel::FOUR);
     let mut steps = settle_rounds(&store, &mut player, 17);
     for table in [ENTRIES, COLUMNS, KEYFRAMES] {
         let is_known_to_earlier_releases = |_, row: &[u8]| {
@@ -110,7 +105,7 @@ fn rounds_from_before_and_after_level_5_are_read_and_copied() {
         };
         each_u64_row(&store.reader().unwrap(), table, is_known_to_earlier_releases).unwrap();
     }
-    raise_level(&store, &mut player, FeatureLevel::FIVE);
+    commit(&store, &[player.apply(testing::raise_level(FeatureLevel::FIVE, 0))]).unwrap();
     steps.extend(settle_rounds(&store, &mut player, 17));
     let usage = store.table_usage().unwrap();
     assert!(usage["70 entry pieces"].row_bytes > 0 && usage["71 keyframe pieces"].row_bytes > 0);
@@ -141,7 +136,6 @@ fn the_pages_of_split_rows_are_counted_and_deleted() {
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();
     let (mut player, steps) = Player::with_members(5, 450);
     commit(&store, &steps).unwrap();
-    raise_level(&store, &mut player, FeatureLevel::FIVE);
     settle_rounds(&store, &mut player, 200);
     assert!(store.oldest_round().unwrap() > Some(RoundId(100)));
     let usage = store.table_usage().unwrap();

@@ -84,7 +84,7 @@ fn the_last_applied_position_is_stored_with_the_rows() {
 #[test]
 fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
     let disk = Disk::memory();
-    let (player, steps) = Player::with_members(3, 2);
+    let (player, steps) = Player::with_members_at(FeatureLevel(0), 3, 2);
     {
         let store = Store::open(&disk, PLENTY).unwrap();
         commit(&store, &steps).unwrap();
@@ -121,7 +121,7 @@ fn a_file_of_the_oldest_format_gets_a_last_applied_position() {
 fn a_raised_feature_level_raises_the_format_of_file_and_snapshot() {
     let format = |store: &Store| file_format::read(&store.database.begin_read().unwrap()).unwrap().format;
     let from = Store::open(&Disk::memory(), PLENTY).unwrap();
-    let (mut player, steps) = Player::with_members(3, 2);
+    let (mut player, steps) = Player::with_members_at(FeatureLevel(0), 3, 2);
     commit_steps(&from, &steps, &last_applied(1, player.state.meta.applied.0)).unwrap();
     let (_, packed) = from.snapshot(&SpoolLocation::memory()).unwrap();
     assert_eq!((format(&from), format_of(&bytes(&packed))), (2, 1));
@@ -327,9 +327,8 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
 fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
     let (store, mut player) = store_with_history(1, 0);
     for _ in 0..4 {
-        let now_ms = player.state.meta.stamp_ms + kernel::members::reliability::HOUR_MS;
-        let raise = player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::THREE, now_ms }));
-        let steps = [raise, player.settle()];
+        player.now_ms += kernel::members::reliability::HOUR_MS;
+        let steps = [player.settle()];
         commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();
     }
     assert!(!player.state.pasts.is_empty());

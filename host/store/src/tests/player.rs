@@ -38,30 +38,30 @@ pub(crate) struct Player {
     index: u64,
     pub(crate) now_ms: u64,
     sequence: u64,
-    /// Whether members have real keys, and sign their requests. The newest feature level needs that.
-    signs: bool,
+    /// The feature level with which the cluster starts.
+    level: FeatureLevel,
 }
 
 impl Player {
     pub(crate) fn new(seed: u64) -> Self {
+        Self::at_level(FeatureLevel::NEWEST, seed)
+    }
+
+    pub(crate) fn at_level(level: FeatureLevel, seed: u64) -> Self {
         let (state, draw) = (State::default(), Draw::new(seed));
-        Self { state, draw, index: 0, now_ms: 1_700_000_000_000, sequence: 0, signs: false }
+        Self { state, draw, index: 0, now_ms: 1_700_000_000_000, sequence: 0, level }
     }
 
     /// Creates a player with a cluster of `members` members. Also returns the steps that created the cluster.
     pub(crate) fn with_members(seed: u64, members: u64) -> (Self, Vec<Step>) {
-        Self::begin(Self::new(seed), members)
+        Self::with_members_at(FeatureLevel::NEWEST, seed, members)
     }
 
-    /// Like [`Player::with_members`], at the newest feature level.
-    pub(crate) fn at_newest_level(seed: u64, members: u64) -> (Self, Vec<Step>) {
-        let (mut player, mut steps) = Self::begin(Self { signs: true, ..Self::new(seed) }, members);
-        steps.push(player.apply(testing::raise_level(FeatureLevel::NEWEST, 0)));
-        (player, steps)
-    }
-
-    fn begin(mut player: Self, members: u64) -> (Self, Vec<Step>) {
-        let mut steps = vec![player.apply(player.create_cluster()), player.apply(player.start_term())];
+    /// Like [`Player::with_members`], for a test of an earlier level's data.
+    pub(crate) fn with_members_at(level: FeatureLevel, seed: u64, members: u64) -> (Self, Vec<Step>) {
+        let mut player = Self::at_level(level, seed);
+        let creation = [player.create_cluster(), player.start_term(), testing::raise_level(level, 0)];
+        let mut steps = Vec::from(creation.map(|command| player.apply(command)));
         for number in 0..members {
             let join = player.join(number);
             steps.push(player.apply(join));
@@ -83,6 +83,8 @@ impl Player {
     pub(crate) fn step(&mut self) -> Step {
         let command = if !self.state.is_created() {
             self.create_cluster()
+        } else if !self.state.has_level(self.level) {
+            testing::raise_level(self.level, 0)
         } else if self.draw.below(4) == 0 {
             self.record_command()
         } else {
@@ -208,7 +210,7 @@ impl Player {
         self.sequence += 1;
         let (from, to) = (self.node(), self.node());
         let amount = 1 + self.draw.below(9);
-        if self.signs {
+        if self.signs() {
             return self.signed(TRANSFER_TYPE, &format!(r#""to":"{to}","amount":{amount}"#), &[from]);
         }
         Command::Transfer(testing::transfer(from, to, self.sequence, amount, self.now_ms))
@@ -242,7 +244,15 @@ impl Player {
 
     /// The key of a member. From 80 on, no random command uses it.
     pub(crate) fn member_key(&self, member: u64) -> NodeId {
-        if self.signs { NodeId(SIGNERS[member as usize].verifying_key().to_bytes()) } else { node(member) }
+        match SIGNERS.get(member as usize) {
+            Some(key) if self.signs() => NodeId(key.verifying_key().to_bytes()),
+            _ => node(member),
+        }
+    }
+
+    /// Whether members have real keys, and sign their requests.
+    fn signs(&self) -> bool {
+        self.level >= FeatureLevel::FIVE
     }
 
     /// A request with these fields in its payload, besides cluster, sequence and expiry.
@@ -287,7 +297,7 @@ impl Player {
     }
 
     pub(crate) fn claim_of(&mut self, node: NodeId, amount: Amount, to: NodeId) -> Command {
-        if self.signs {
+        if self.signs() {
             let amount = if let Amount::Exactly(points) = amount { points.to_string() } else { r#""all""#.into() };
             let signer = self.state.members.get(&node).and_then(|member| member.owner_key()).unwrap_or(node);
             return self.signed(CLAIM_TYPE, &format!(r#""node":"{node}","to":"{to}","amount":{amount}"#), &[signer]);
@@ -368,7 +378,7 @@ impl Player {
             lag_ms: 1,
             open_since_ms: 5,
             secret: [7; 16],
-            level: FeatureLevel::default(),
+            level: self.level,
             ..testing::partial_report(&meta.cluster, open, Seat(0), members)
         };
         let payload = minicbor::to_vec(&partial).unwrap();
@@ -448,8 +458,8 @@ fn sign(number: u64, payload_type: &str, payload: &[u8]) -> Signature {
     Signature(key(number).sign(&pae(payload_type, payload)).to_bytes())
 }
 
-/// The key of a member. The state does not check that it is a point of the curve.
-pub(crate) fn node(member: u64) -> NodeId {
+/// The key of a member that never signs. The state does not check that it is a point of the curve.
+fn node(member: u64) -> NodeId {
     NodeId(Digest::of(&member.to_be_bytes()).0)
 }
 

@@ -6,7 +6,7 @@ use kernel::{
     RowWrite, Standing,
 };
 
-use super::player::{Player, node};
+use super::player::Player;
 use super::{PLENTY, commit};
 use crate::{Disk, LineKey, MoveKey, Page, Seek, Since, Store};
 
@@ -122,7 +122,7 @@ fn rounds_are_read_in_pages_and_one_by_one() {
 
 #[test]
 fn moves_are_filtered_by_node() {
-    let (store, model, _) = store_and_model();
+    let (store, model, player) = store_and_model();
     assert!(model.moves.len() > 50, "{}", model.moves.len());
     assert_eq!(read_all_pages(BEFORE_ALL_MOVES, |seek| store.moves(None, seek, 3).unwrap()), model.moves);
     let newest = store.moves(None, None, 4).unwrap();
@@ -130,7 +130,7 @@ fn moves_are_filtered_by_node() {
     let oldest = &model.moves[0];
     assert_eq!(store.moves_since().unwrap().map(|since| since.now_ms), Some(oldest.now_ms));
     for member in 0..20 {
-        let node_id = node(member);
+        let node_id = player.member_key(member);
         let expected: Vec<Move> = model.moves.iter().filter(|row| row.node == node_id).cloned().collect();
         assert_eq!(read_all_pages(BEFORE_ALL_MOVES, |seek| store.moves(Some(node_id), seek, 2).unwrap()), expected);
         let newest = store.moves(Some(node_id), None, 1).unwrap().items;
@@ -210,7 +210,7 @@ fn one_page_of_an_account_reads_a_limited_number_of_rounds() {
     commit(&store, &idle).unwrap();
     let (mut pages, mut after) = (0, BEFORE_ALL_LINES);
     while let Some(next) = {
-        let page = store.lines(node(0), Some(MemberNumber(0)), Some(Seek::After(after)), 100).unwrap();
+        let page = store.lines(player.member_key(0), Some(MemberNumber(0)), Some(Seek::After(after)), 100).unwrap();
         assert!(page.items.is_empty(), "without a policy there are no rewards");
         pages += 1;
         page.next
@@ -218,6 +218,6 @@ fn one_page_of_an_account_reads_a_limited_number_of_rounds() {
         after = next;
     }
     assert_eq!(pages, 3, "one page reads a thousand rounds");
-    let newest = store.lines(node(0), Some(MemberNumber(0)), None, 100).unwrap();
+    let newest = store.lines(player.member_key(0), Some(MemberNumber(0)), None, 100).unwrap();
     assert!(newest.items.is_empty() && newest.previous.is_some(), "older rounds were not read yet");
 }

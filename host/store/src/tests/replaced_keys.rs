@@ -25,7 +25,7 @@ struct Story {
 
 impl Story {
     fn new() -> Self {
-        let (player, steps) = Player::at_newest_level(5, 10);
+        let (player, steps) = Player::with_members(5, 10);
         let (keys, owner) = ([0, 81, 82].map(|member| player.member_key(member)), player.member_key(80));
         let mut story = Self { player, steps, keys, replaced_at: Vec::new() };
         (0..150).for_each(|_| story.steps.push(story.player.step()));

@@ -1,20 +1,25 @@
 //! The loaded state is equal to the applied state.
 
-use kernel::State;
-use proptest::prelude::{ProptestConfig, any};
-use proptest::{prop_assert_eq, proptest};
+use kernel::{FeatureLevel, State};
+use proptest::prelude::{Just, ProptestConfig, Strategy, any};
+use proptest::{prop_assert_eq, prop_oneof, proptest};
 
 use super::player::Player;
 use super::{PLENTY, commit};
 use crate::{Disk, Store, StoreError};
 
+/// Half of the cases have an earlier feature level, which stores its rows differently.
+fn levels() -> impl Strategy<Value = FeatureLevel> {
+    prop_oneof![Just(FeatureLevel::NEWEST), (0..FeatureLevel::NEWEST.0).prop_map(FeatureLevel)]
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
-    fn a_reopened_store_has_the_applied_state(seed in any::<u64>(), batch in 1_usize..8) {
+    fn a_reopened_store_has_the_applied_state(seed in any::<u64>(), batch in 1_usize..8, level in levels()) {
         let disk = Disk::memory();
-        let mut player = Player::new(seed);
+        let mut player = Player::at_level(level, seed);
         let mut accepted = 0;
         for _ in 0..12 {
             let store = Store::open(&disk, PLENTY).unwrap();
@@ -43,6 +48,7 @@ fn the_player_writes_every_kind_of_row() {
         kinds.insert(text.split(['(', ' ']).next().unwrap().to_owned());
     }
     let all = [
+        "Ban",
         "Batch",
         "Change",
         "Component",

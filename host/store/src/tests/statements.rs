@@ -12,9 +12,9 @@ use crate::{AccountLine, Disk, Earner, LineKey, Seek, StatementLimits, Store};
 /// A limit for history that holds a few rounds.
 pub(super) const SMALL: u64 = 100_000;
 
-/// Nine days of a cluster at the newest feature level.
+/// Nine days of a cluster.
 pub(super) fn nine_days() -> (Player, Vec<Step>) {
-    let (mut player, mut steps) = Player::at_newest_level(11, 40);
+    let (mut player, mut steps) = Player::with_members(11, 40);
     for _ in 0..900 {
         player.now_ms += DAY_MS / 100;
         steps.push(player.step());

@@ -1,7 +1,7 @@
 //! The measured rate of history predicts how many rounds a limit holds.
 
+use kernel::RoundId;
 use kernel::history_reach::{HistoryDemand, Reach};
-use kernel::{Command, FeatureLevel, RaiseLevel, RoundId};
 
 use super::commit;
 use super::player::{Player, Step};
@@ -11,9 +11,7 @@ use crate::{Disk, Store};
 fn the_capacity_that_a_young_history_predicts_is_what_it_holds_later() {
     check_prediction(Player::with_members(1, 60), 300_000);
     // These rounds are so large that they are stored in pieces.
-    let (mut player, mut steps) = Player::with_members(1, 500);
-    steps.push(player.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 0 })));
-    check_prediction((player, steps), 900_000);
+    check_prediction(Player::with_members(1, 500), 900_000);
 }
 
 fn check_prediction((mut player, steps): (Player, Vec<Step>), limit: u64) {

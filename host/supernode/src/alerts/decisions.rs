@@ -153,9 +153,18 @@ mod tests {
         health.decision_alerts()
     }
 
+    fn cluster() -> State {
+        let mut state = State::default();
+        let create = testing::create(testing::creation(SUPER, Settings::default(), 0));
+        for command in [create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0)] {
+            state.apply(LogIndex(1), &command).reply.unwrap();
+        }
+        state
+    }
+
     #[test]
     fn a_long_series_of_suspect_rounds_is_an_alert() {
-        let mut state = State::default();
+        let mut state = cluster();
         state.meta.suspect_rounds = 2;
         assert_eq!(alerts(&state), []);
         state.meta.suspect_rounds = 3;
@@ -178,11 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_in_use_that_cannot_run_or_has_failed_is_an_alert() {
-        let (mut state, upload) = (State::default(), PolicyUpload::native("flat"));
+    fn a_policy_in_use_that_cannot_run_is_an_alert() {
+        let (mut state, upload) = (cluster(), PolicyUpload::native("flat"));
         let policy = upload.digest();
-        let mut commands = vec![testing::create(testing::creation(SUPER, Settings::default(), 0))];
-        commands.extend(upload.staging(&[], 0));
+        let mut commands = upload.staging(&[], 0);
         commands.push(Command::Unready(Unready { seat: Seat(0), policy, reason: "no memory".into() }));
         for command in commands {
             state.apply(LogIndex(1), &command).reply.unwrap();
@@ -190,15 +198,20 @@ mod tests {
         assert_eq!(alerts(&state), [], "the policy is only a candidate");
         state.slots[0].row.active = Some(policy);
         assert!(alerts(&state)[0].summary.ends_with("cannot run on super-1: no memory"));
+    }
+
+    #[test]
+    fn below_level_7_a_fault_in_the_last_rounds_is_an_alert() {
+        let mut state = cluster();
+        state.meta.level = kernel::FeatureLevel::SIX;
         state.slots[0].row.faults_in_a_row = Some(1);
         let codes: Vec<_> = alerts(&state).into_iter().map(|alert| alert.code).collect();
-        assert_eq!(codes, ["policy_cannot_run", "policy_failing"]);
+        assert_eq!(codes, ["policy_failing"]);
     }
 
     #[test]
     fn the_alert_names_a_policy_that_was_replaced_and_its_limit() {
-        let mut state = State::default();
-        state.meta.level = kernel::FeatureLevel::SEVEN;
+        let mut state = cluster();
         state.slots[0].row.failures = Some(vec![PolicyFailure {
             policy: Digest([0xab; 32]),
             name: "daily".into(),

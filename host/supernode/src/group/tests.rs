@@ -1,6 +1,8 @@
 //! Tests a group of one super, with storage in memory.
 
-use kernel::{ClusterId, Command, Entry, Genesis, Join, LogIndex, Settings, StartTerm, State, Term, testing};
+use kernel::{
+    ClusterId, Command, Entry, FeatureLevel, Genesis, Join, LogIndex, Settings, StartTerm, State, Term, testing,
+};
 use net::keys::NodeKey;
 
 use super::*;
@@ -18,6 +20,9 @@ async fn start(disks: &Disks, create_cluster: CreateCluster) -> Result<(Group, b
     let store = Arc::new(disks.open(1 << 20).unwrap());
     let tasks = Tasks::new();
     let (group, created) = open_single(disks, store, create_cluster, Arc::default(), &tasks).await?;
+    if created {
+        group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms())).await.unwrap().unwrap();
+    }
     Ok((group, created, tasks))
 }
 

@@ -152,11 +152,7 @@ fn the_preview_counts_the_members_that_enforce_would_hit() {
 
 #[test]
 fn below_level_5_nothing_about_checks_enters_the_state() {
-    let [mut world, mut earlier] = [(); 2].map(|()| {
-        let mut world = World::create(Settings::default(), &[]);
-        world.raise_level(FeatureLevel::FOUR);
-        world
-    });
+    let [mut world, mut earlier] = [(); 2].map(|()| World::at_level(FeatureLevel::FOUR, Settings::default(), &[]));
     world.declare("A", service(80)).reply.unwrap();
     earlier.declare("A", None).reply.unwrap();
     assert_eq!(world.state.digest(), earlier.state.digest());

@@ -108,7 +108,7 @@ fn an_expired_certificate_is_excused_while_a_jump_of_the_only_clock_is_unconfirm
 fn a_common_cause_outlasts_the_upgrade() {
     let mut world = cluster("ABCD", FeatureLevel::SIX);
     assert_eq!(world.struck_by_ages([31, 10, 10, 10]), "");
-    world.raise_level(FeatureLevel::SEVEN);
+    world.raise_level(FeatureLevel::NEWEST);
     assert_eq!(world.struck_by_ages([32, 1, 1, 1]), "");
     assert_eq!((0..9).map(|_| world.struck_by_ages([33, 1, 1, 1])).find(|struck| !struck.is_empty()).unwrap(), "A");
     world.check_consistency();

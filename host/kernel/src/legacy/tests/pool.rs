@@ -172,7 +172,7 @@ fn the_pool_and_its_waits_outlast_the_upgrade() {
     for letters in ["fpp", "ppp", "fpp", "ppp"] {
         world.check_round(letters);
     }
-    world.raise_level(FeatureLevel::SEVEN);
+    world.raise_level(FeatureLevel::NEWEST);
     assert_eq!(world.pool_state(), ("BC".into(), None));
     let pools = [(); 3].map(|()| (world.check_round("ppp"), world.pooled()).1);
     assert_eq!(pools, ["BC", "BC", "ABC"]);

@@ -101,9 +101,9 @@ fn an_admitted_key_joins_and_an_expelled_one_never_returns() {
 
 #[test]
 fn the_limits_of_a_network_group_also_apply_to_a_48() {
-    for (level, accepted) in [(FeatureLevel::FOUR, [4, 4, 4]), (FeatureLevel::FIVE, [2, 1, 0])] {
-        let mut world = World::create(Settings { group_members: 3, joins_group_round: 2, ..Settings::default() }, &[]);
-        world.raise_level(level);
+    for (level, accepted) in [(FeatureLevel::FOUR, [4, 4, 4]), (FeatureLevel::NEWEST, [2, 1, 0])] {
+        let mut world =
+            World::at_level(level, Settings { group_members: 3, joins_group_round: 2, ..Settings::default() }, &[]);
         let join = |world: &mut World, site: u16, subnet: u16| {
             let ip = Ip::V6(core::net::Ipv6Addr::new(0x2a00, 1, site, subnet, 0, 0, 0, 1).octets());
             let join = Join { ip, ..world.join(&format!("{site}-{subnet}")) };
@@ -147,8 +147,8 @@ fn the_invitation_that_a_node_shows_wins_against_an_admission_of_its_key() {
 
 #[test]
 fn a_cluster_that_is_created_closed_admits_nobody_before_its_feature_level_rises() {
-    let mut world = World::create(Settings { admission: 1, ..Settings::default() }, &["flat", "strikes"]);
-    assert!(!world.state.has_level(FeatureLevel::FIVE));
+    let mut world =
+        World::at_level(FeatureLevel(0), Settings { admission: 1, ..Settings::default() }, &["flat", "strikes"]);
     assert_eq!(world.join_key(1), refused(AdmissionError::NotInvited));
 }
 

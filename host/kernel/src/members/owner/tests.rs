@@ -15,8 +15,11 @@ const DAY: u64 = 24 * HOUR;
 
 /// A cluster whose only member, A, was up for one round.
 fn cluster() -> World {
-    let mut world = World::create(Settings::default(), &["strikes", "flat"]);
-    world.raise_level(FeatureLevel::THREE);
+    cluster_at(FeatureLevel::NEWEST)
+}
+
+fn cluster_at(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &["strikes", "flat"]);
     join(&mut world).unwrap();
     settle(&mut world, 2, &SimulatedRound::default());
     world
@@ -146,6 +149,19 @@ fn a_request_takes_effect_once() {
     let retried = world.apply(first.clone());
     assert_eq!((retried.reply, retried.events.len()), (Ok(Reply::Done), 0));
     ask(&mut world, OwnerAction::EndMaintenance { start_ms: None }).unwrap();
+    assert_eq!(world.apply(first).reply, Ok(Reply::Done));
+    assert_eq!(member(&world).windows(), [], "the repeat does not bring the window back");
+}
+
+#[test]
+fn below_level_5_only_the_last_request_can_be_repeated() {
+    let mut world = cluster_at(FeatureLevel::FOUR);
+    let first = request(&world, OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: HOUR });
+    let first = Command::Owner(Box::new(first));
+    for _ in 0..2 {
+        assert_eq!(world.apply(first.clone()).reply, Ok(Reply::Done));
+    }
+    ask(&mut world, OwnerAction::EndMaintenance { start_ms: None }).unwrap();
     assert_eq!(world.apply(first).reply, Err(Rejection::StaleSequence { next: 2 }));
 }
 
@@ -161,7 +177,23 @@ fn a_retired_member_is_paid_out_and_cannot_return() {
     assert!(world.operate("", Operation::RemoveMember(node("A"))).reply.is_err(), "the request could be replayed");
     world.now_ms += HOUR;
     world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
+    assert_eq!(join(&mut world), Err(Rejection::Retired));
+}
+
+#[test]
+fn below_level_5_a_retired_key_can_join_after_its_removal() {
+    let mut world = cluster_at(FeatureLevel::FOUR);
+    ask(&mut world, OwnerAction::Retire { reason: "sold".into() }).unwrap();
+    settle(&mut world, 6, &SimulatedRound::default());
+    world.now_ms += HOUR;
+    world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
     assert_eq!(join(&mut world), Ok(Reply::Joined { new: true }));
+}
+
+#[test]
+fn a_member_can_retire_before_its_first_round() {
+    let mut world = World::create(Settings::default(), &[]);
+    join(&mut world).unwrap();
     ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
     assert_eq!(world.state.meta.joins, 0, "it does not enter the queue after all");
 }
@@ -200,13 +232,6 @@ fn a_suspended_member_is_forgotten_only_after_its_suspension_and_then_starts_lik
     assert_eq!((member(&world).hot.standing, member(&world).hot.age), (Standing::Good, 0));
 }
 
-/// Like [`cluster`], at feature level 5.
-fn newer_cluster() -> World {
-    let mut world = cluster();
-    world.raise_level(FeatureLevel::FIVE);
-    world
-}
-
 fn ban(world: &mut World, rounds: u64, reason: &str) {
     world.operate(reason, Operation::Ban { node: node("A"), rounds }).reply.unwrap();
 }
@@ -228,7 +253,6 @@ fn accept(world: &mut World, number: Option<u32>, reason: &str) -> Result<Reply,
 fn a_retired_member_is_not_counted_as_down_and_stays_refused_after_its_removal() {
     for by_operator in [true, false] {
         let mut world = World::create(Settings { interval_ms: HOUR, forget_days: 1, ..Settings::default() }, &[]);
-        world.raise_level(FeatureLevel::FIVE);
         join(&mut world).unwrap();
         settle(&mut world, 2, &SimulatedRound::default());
         ask(&mut world, OwnerAction::Retire { reason: String::new() }).unwrap();
@@ -259,7 +283,7 @@ fn accepting_an_objection_leaves_a_later_decision_in_force() {
         ),
     ];
     for (later, standing) in later_decisions {
-        let mut world = newer_cluster();
+        let mut world = cluster();
         ban(&mut world, 2, "slow");
         object(&mut world, "it was not slow").unwrap();
         serve_ban(&mut world);
@@ -273,18 +297,18 @@ fn accepting_an_objection_leaves_a_later_decision_in_force() {
 
 #[test]
 fn an_objection_from_below_level_5_does_not_lift_a_later_ban() {
-    let mut world = cluster();
+    let mut world = cluster_at(FeatureLevel::FOUR);
     ban(&mut world, 2, "slow");
     object(&mut world, "it was not slow").unwrap();
     ban(&mut world, 99, "floods");
-    world.raise_level(FeatureLevel::FIVE);
+    world.raise_level(FeatureLevel::NEWEST);
     accept(&mut world, None, "right").unwrap();
     assert_eq!(member(&world).hot.standing, Standing::Banned);
 }
 
 #[test]
 fn accepting_an_objection_after_the_ban_ends_its_probation_and_keeps_later_strikes() {
-    let mut world = newer_cluster();
+    let mut world = cluster();
     settle(&mut world, 4, &down());
     object(&mut world, "it was online").unwrap();
     serve_ban(&mut world);
@@ -296,7 +320,7 @@ fn accepting_an_objection_after_the_ban_ends_its_probation_and_keeps_later_strik
 
 #[test]
 fn each_decision_can_have_an_open_objection_and_an_answer_is_for_one_of_them() {
-    let mut world = newer_cluster();
+    let mut world = cluster();
     let still_open = Err(Rejection::Objection(ObjectionError::StillOpen));
     for number in 1..=OPEN_OBJECTIONS as u64 {
         ban(&mut world, 10 * number, &format!("ban {number}"));

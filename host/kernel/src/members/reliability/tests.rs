@@ -2,12 +2,15 @@ use super::*;
 use crate::base::random::Random;
 use crate::members::Member;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{Command, Operation, RaiseLevel, Settings};
+use crate::{Command, Operation, Settings};
 
 /// A cluster of the members A, B and C, without policies.
-fn cluster(level: FeatureLevel) -> World {
-    let mut world = World::create(Settings::default(), &[]);
-    world.apply(Command::RaiseLevel(RaiseLevel { level, now_ms: 0 }));
+fn cluster() -> World {
+    cluster_at(FeatureLevel::NEWEST)
+}
+
+fn cluster_at(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &[]);
     for name in ["A", "B", "C"] {
         world.apply(Command::Join(world.join(name)));
     }
@@ -48,7 +51,7 @@ fn chances_follow_from_the_hours_up_and_down() {
 
 #[test]
 fn the_summary_agrees_with_a_list_of_all_rounds() {
-    let (mut world, mut random) = (cluster(FeatureLevel::THREE), Random::new(1));
+    let (mut world, mut random) = (cluster(), Random::new(1));
     let (mut rounds, mut is_down) = (Vec::new(), false);
     for step in 0..4_000 {
         let mut below = |limit: u64| random.next_u64() % limit;
@@ -95,7 +98,7 @@ fn compare(world: &World, rounds: &[(u64, Presence)]) {
 
 #[test]
 fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
-    let mut world = cluster(FeatureLevel::THREE);
+    let mut world = cluster();
     world.operate("", Operation::Ban { node: node("A"), rounds: 5 }).reply.unwrap();
     let last_excused = member(&world, "A").hot.until.plus(world.state.meta.settings.grace_rounds);
     while world.state.meta.settled < last_excused {
@@ -114,7 +117,7 @@ fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
 
 #[test]
 fn the_median_leaves_out_members_without_rounds() {
-    let mut world = cluster(FeatureLevel::THREE);
+    let mut world = cluster();
     assert_eq!(world.state.median_uptimes(), [None; 3]);
     world.settle(&SimulatedRound { unknown: [node("C")].into(), ..down(&["A"]) });
     assert_eq!(world.state.median_uptimes(), [Some(500_000); 3]);
@@ -124,7 +127,7 @@ fn the_median_leaves_out_members_without_rounds() {
 
 #[test]
 fn forecasts_begin_after_a_week_and_are_for_members_that_are_up() {
-    let mut world = cluster(FeatureLevel::THREE);
+    let mut world = cluster();
     for _ in 0..WEEK_HOURS {
         settle_next_hour(&mut world, &down(&["C"]));
     }
@@ -139,7 +142,7 @@ fn forecasts_begin_after_a_week_and_are_for_members_that_are_up() {
 
 #[test]
 fn nothing_is_counted_below_level_3() {
-    let mut world = cluster(FeatureLevel::TWO);
+    let mut world = cluster_at(FeatureLevel::TWO);
     settle_next_hour(&mut world, &down(&["A"]));
     settle_next_hour(&mut world, &down(&["A"]));
     assert!(world.state.meta.calendar.is_none() && world.state.pasts.is_empty());
@@ -147,8 +150,8 @@ fn nothing_is_counted_below_level_3() {
 }
 
 #[test]
-fn the_stored_encoding_does_not_change() {
-    let mut world = cluster(FeatureLevel::THREE);
+fn the_stored_encoding_of_level_3_does_not_change() {
+    let mut world = cluster_at(FeatureLevel::THREE);
     for _ in 0..30 {
         settle_next_hour(&mut world, &down(&["A", "B"]));
         world.settle(&down(&["A"]));

@@ -1,12 +1,15 @@
 use super::*;
 use crate::members::owner::OwnerAction;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{Command, FeatureLevel, Join, Leave, Operation, RaiseLevel};
+use crate::{Command, FeatureLevel, Join, Leave, Operation};
 
-/// A cluster of level 1 that has paid 10 points to each of five members in a round of 10 s.
+/// A cluster that has paid 10 points to each of five members in a round of 10 s.
 fn cluster() -> World {
-    let mut world = World::create(Settings::default(), &["flat", "strikes"]);
-    world.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::ONE, now_ms: 0 }));
+    cluster_at(FeatureLevel::NEWEST)
+}
+
+fn cluster_at(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &["flat", "strikes"]);
     for name in ["A", "B", "C", "D", "E"] {
         let join = Join { ip: crate::Ip::V4([10, 0, 0, 1]), ..world.join(name) };
         world.apply(Command::Join(join));
@@ -99,9 +102,8 @@ fn effects_that_cannot_be_undone_are_reported() {
 
 #[test]
 fn members_with_points_are_counted_if_the_level_forgets_them() {
-    for (level, forgotten) in [(FeatureLevel::FOUR, 0), (FeatureLevel::FIVE, 2)] {
-        let mut world = cluster();
-        world.raise_level(level);
+    for (level, forgotten) in [(FeatureLevel::FOUR, 0), (FeatureLevel::NEWEST, 2)] {
+        let mut world = cluster_at(level);
         for name in ["A", "B"] {
             world.apply(Command::Leave(Leave { node: node(name), now_ms: world.now_ms })).reply.unwrap();
         }
@@ -120,7 +122,6 @@ fn members_with_points_are_counted_if_the_level_forgets_them() {
 fn cluster_with_cases() -> World {
     let settings = Settings { interval_ms: 3_600_000, forget_days: 3, ..Settings::default() };
     let mut world = World::create(settings, &["flat"]);
-    world.raise_level(FeatureLevel::NEWEST);
     for name in ["A", "B", "C", "D"] {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
     }

@@ -212,8 +212,7 @@ fn the_digest_of_rows_has_the_documented_form() {
 #[test]
 fn at_level_5_an_absent_member_does_not_wait_for_a_payout_for_ever() {
     let settings = Settings { interval_ms: 3_600_000, forget_days: 1, ..Settings::default() };
-    let mut world = World::create(settings, &["flat"]);
-    world.raise_level(FeatureLevel::FIVE);
+    let mut world = World::at_level(FeatureLevel::FIVE, settings, &["flat"]);
     world.apply(Command::Join(world.join("A")));
     world.apply(world.owner_request(node("A"), OwnerAction::SetPayoutAddress { address: Some("bank".into()) }));
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));

@@ -15,9 +15,12 @@ enum Kind {
 const KINDS: [Kind; 3] = [Kind::Claim, Kind::Transfer, Kind::Owner];
 
 /// A cluster whose member A has earned points and points in its wallet. All its sequences from 1 on are free.
-fn cluster(level: FeatureLevel) -> World {
-    let mut world = World::create(Settings::default(), &[]);
-    world.raise_level(level);
+fn cluster() -> World {
+    cluster_at(FeatureLevel::NEWEST)
+}
+
+fn cluster_at(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &[]);
     for name in ["A", "B"] {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
         let line = Compensation { node: node(name), points: Points(1_000), round: RoundId(0), reason: String::new() };
@@ -66,7 +69,7 @@ fn send(world: &mut World, kind: Kind, request: (u64, u64), key: Option<&str>) -
 #[test]
 fn a_repeat_gets_the_first_answer_after_later_requests() {
     for kind in KINDS {
-        let mut world = cluster(FeatureLevel::FIVE);
+        let mut world = cluster();
         let original = sign(&world, kind, (1, 5), None, MINUTE);
         let first = apply(&mut world, original.clone()).0.unwrap();
         for sequence in 2..=RECEIPTS as u64 {
@@ -84,7 +87,7 @@ fn a_repeat_gets_the_first_answer_after_later_requests() {
 #[test]
 fn an_idempotency_key_identifies_a_request_with_a_new_sequence_for_a_day() {
     for kind in KINDS {
-        let mut world = cluster(FeatureLevel::FIVE);
+        let mut world = cluster();
         let first = send(&mut world, kind, (1, 5), Some("x")).0.unwrap();
         let now_ms = world.now_ms;
         assert!(send(&mut world, kind, (2, 6), Some("y")).1);
@@ -98,7 +101,7 @@ fn an_idempotency_key_identifies_a_request_with_a_new_sequence_for_a_day() {
 #[test]
 fn sequences_in_nanoseconds_work_and_a_higher_one_is_always_free() {
     for kind in KINDS {
-        let mut world = cluster(FeatureLevel::FIVE);
+        let mut world = cluster();
         let too_high = Rejection::OutOfBounds { what: "sequence".into(), min: 1, max: SEQUENCE_MAX };
         assert_eq!(send(&mut world, kind, (u64::MAX, 2), None), (Err(too_high), false), "{kind:?}");
         let nanoseconds = 1_800_000_000_000_000_000;
@@ -111,12 +114,12 @@ fn sequences_in_nanoseconds_work_and_a_higher_one_is_always_free() {
 #[test]
 fn a_locked_key_starts_again_and_no_earlier_request_can_be_replayed() {
     for kind in KINDS {
-        let mut world = cluster(FeatureLevel::FOUR);
+        let mut world = cluster_at(FeatureLevel::FOUR);
         let earlier = sign(&world, kind, (50, 2), None, SIGNED_EXPIRY_MS);
         let locking = sign(&world, kind, (u64::MAX, 3), None, MINUTE);
         assert!(apply(&mut world, earlier.clone()).1 && apply(&mut world, locking.clone()).1);
         assert_eq!(send(&mut world, kind, (60, 4), None).0, Err(Rejection::StaleSequence { next: u64::MAX }));
-        world.raise_level(FeatureLevel::FIVE);
+        world.raise_level(FeatureLevel::NEWEST);
         world.now_ms += 1;
         let Err(Rejection::ExpiresTooEarly { earliest_ms }) = apply(&mut world, earlier.clone()).0 else {
             panic!("{kind:?}")

@@ -88,11 +88,19 @@ fn an_author_pays_the_fee_or_is_refused() {
     let mut meta = world.state.meta.clone();
     (meta.tariff.record_fee, meta.tariff.record_fee_kib) = (2, 3);
     world.restore([RowWrite::Meta(Box::new(meta))]);
-    assert_eq!(order_bodies(&mut world, &["a"]), [ordered_at(1, 1)]);
+    // A record with a fee needs a valid header.
+    let expires_ms = world.now_ms + 600_000;
+    let with_header = |body: &str| {
+        let header = format!(r#"{{"cluster":"{}","expires_ms":{expires_ms}}}"#, cluster());
+        let payload = format!("{header}\n{body}").into_bytes();
+        let signature = sign(&author, RECORD_TYPE, &payload);
+        SubmittedRecord { record: Record::new(id(&author), payload, Some(signature)), forward: 0, expires_ms }
+    };
+    assert_eq!(order(&mut world, vec![with_header("a")]), [ordered_at(1, 1)]);
     assert_eq!(world.state.wallets[&id(&author)].balance, Points(2));
     let unpaid = OrderResult::Refused(Box::new(Rejection::Insufficient { needed: Points(5), balance: Points(2) }));
     // An empty body has no fee per KiB.
-    assert_eq!(order_bodies(&mut world, &["b", "a", ""]), [unpaid, ordered_at(1, 1), ordered_at(2, 2)]);
+    assert_eq!(order(&mut world, ["b", "a", ""].map(with_header).into()), [unpaid, ordered_at(1, 1), ordered_at(2, 2)]);
     assert_eq!(world.state.wallets[&id(&author)].balance, Points(0));
 }
 
@@ -182,13 +190,13 @@ fn a_transfer_moves_points_once() {
     };
     assert_eq!(
         send(transfer(a, 1, b, 1)),
-        Err(Rejection::OutOfBounds { what: "amount".into(), min: 2, max: i64::MAX as u64 })
+        Err(Rejection::OutOfBounds { what: "amount".into(), min: 2, max: crate::base::limits::POINTS as u64 })
     );
     assert_eq!(send(transfer(a, 1, b, 11)), Err(Rejection::Insufficient { needed: Points(11), balance: Points(10) }));
     // The first credit to a new wallet costs one point. The refused transfers have not used up their sequence.
     assert_eq!(send(transfer(a, 1, b, 4)), transferred(4, 3, 6));
     assert_eq!(send(transfer(a, 1, b, 4)), transferred(4, 3, 6), "a repeated transfer gets the same answer");
-    assert_eq!(send(transfer(a, 1, b, 5)), Err(Rejection::StaleSequence { next: 2 }));
+    assert_eq!(send(transfer(a, 1, b, 5)), Err(Rejection::SequenceUsed { next: 2, points: Points(4), to: b }));
     assert_eq!(send(transfer(b, 1, a, 4)), Err(Rejection::Insufficient { needed: Points(4), balance: Points(3) }));
     assert_eq!(send(transfer(a, 7, b, 6)), transferred(6, 6, 0));
     assert_eq!(send(transfer(b, 1, b, 9)), transferred(9, 9, 9), "a wallet can pay itself");

@@ -34,7 +34,7 @@ fn columns<T>(decision: &mut SlotDecision<T>) -> &mut T {
 }
 
 #[test]
-fn an_honest_cluster_has_no_difference_from_any_starting_point() {
+fn an_honest_cluster_has_no_difference_from_any_starting_point_before_or_after_an_upgrade() {
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     // Commands enter the log while the policies run, and a round opens before the queue changes.
     cluster.claim("a", "a");
@@ -82,7 +82,7 @@ fn an_honest_cluster_has_no_difference_from_any_starting_point() {
 }
 
 #[test]
-fn only_commands_with_an_effect_count_as_unchecked() {
+fn below_level_5_only_commands_with_an_effect_count_as_unchecked() {
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     let before = cluster.audit().unwrap().operator_commands;
     // Each start of a super submits the settings of its config file.
@@ -162,7 +162,7 @@ fn a_settlement_cannot_avoid_its_check() {
 }
 
 #[test]
-fn a_changed_claim_contradicts_the_signatures_of_the_supers() {
+fn below_level_5_a_changed_claim_contradicts_the_signatures_of_the_supers() {
     let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
     cluster.claim("a", "a");
     let Some((Command::Claim(claim), _)) = cluster.log.last_mut() else { panic!("no claim") };
@@ -231,12 +231,15 @@ fn only_a_quorum_seals_a_statement_and_only_once() {
 
 #[test]
 fn a_statement_proves_members_and_wallets() {
-    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
-    cluster.claim("a", "wallet");
-    cluster.rounds(2, "ssss");
+    let mut cluster = Cluster::new();
+    cluster.accept(Command::Join(testing::join(id(1), "e", 0)));
+    cluster.rounds(2, "sssss");
+    let fields = format!(r#""sequence":1,"amount":5,"to":"{}""#, id(2));
+    cluster.accept(signed(&cluster.state, CLAIM_TYPE, &[1], &fields).unwrap());
+    cluster.rounds(2, "sssss");
     let tree = StatementTree::of(&cluster.state);
-    for (name, expected) in [("a", (Some(Standing::Good), 25, 0)), ("wallet", (None, 0, 4))] {
-        let mut proof = tree.proof(&node(name)).unwrap();
+    for (key, expected) in [(id(1), (Some(Standing::Good), 25, 0)), (id(2), (None, 0, 4))] {
+        let mut proof = tree.proof(&key).unwrap();
         assert_eq!((proof.holding.standing, proof.holding.earned.0, proof.holding.wallet.0), expected);
         assert!(tree.statement.covers(&proof));
         proof.holding.earned.0 += 1;

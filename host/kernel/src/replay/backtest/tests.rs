@@ -96,19 +96,25 @@ fn a_lasting_loss_counts_only_after_an_operator_accepts_it() {
 
 /// A history in which A misses the first round, and B the second one, which is suspect.
 fn history(ban: &str) -> (State, Vec<Step>) {
+    history_with(ban, "B")
+}
+
+fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
     let mut world = World::create(Settings::default(), &[REWARD, ban]);
     for name in ["A", "B", "C"] {
         world.apply(Command::Join(world.join(name)));
     }
     world.settle(&SimulatedRound::default());
     let start = world.state.clone();
-    let steps = [(Some("A"), 0), (Some("B"), cause::LAG), (None, 0), (None, 0)].map(|(down, causes)| {
-        world.now_ms += ROUND_MS;
-        let round = SimulatedRound { down: down.map(node).into_iter().collect(), causes, ..SimulatedRound::default() };
-        let command = Command::Settle(Box::new(world.settlement(&round)));
-        world.apply(command.clone());
-        Step::Entry(world.state.meta.applied, Box::new(command))
-    });
+    let steps =
+        [(Some("A"), 0), (Some(down_in_suspect_round), cause::LAG), (None, 0), (None, 0)].map(|(down, causes)| {
+            world.now_ms += ROUND_MS;
+            let round =
+                SimulatedRound { down: down.map(node).into_iter().collect(), causes, ..SimulatedRound::default() };
+            let command = Command::Settle(Box::new(world.settlement(&round)));
+            world.apply(command.clone());
+            Step::Entry(world.state.meta.applied, Box::new(command))
+        });
     (start, steps.into())
 }
 
@@ -142,7 +148,8 @@ fn a_gap_in_a_trace_does_not_prolong_a_suspension() {
 
 #[test]
 fn a_member_that_is_suspended_only_in_the_trial_asks_to_return() {
-    let (start, steps) = history("lenient");
+    // An answer in the suspect round would already end the suspension.
+    let (start, steps) = history_with("lenient", "A");
     let mut trial = on_history(start, MILD);
     assert_eq!(steps.iter().map(|step| advance(&mut trial, step, MILD)).collect::<Vec<_>>(), [0, 0, 1, 0]);
 }

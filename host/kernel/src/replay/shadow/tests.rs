@@ -1,14 +1,24 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::members::owner::OwnerAction;
+use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};
 use crate::policies::ShadowRun;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::Policy;
 use crate::round::{Presence, cause};
-use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::scripts::world::{SimulatedRound, World, policy};
+use crate::signed::tests::{id, signed};
 use crate::testing::{self, NativePolicy};
-use crate::{FeatureLevel, Leave, RaiseLevel, SettingChange, Settings};
+use crate::{Leave, SettingChange, Settings};
+
+/// The member whose name is this letter. It has a real key, because a shadow verifies signed requests.
+fn node(name: &str) -> NodeId {
+    id(name.as_bytes()[0])
+}
+
+fn join(world: &World, name: &str) -> Command {
+    Command::Join(crate::Join { node: node(name), ..world.join(name) })
+}
 
 /// A cluster whose log a shadow follows.
 struct ShadowedCluster {
@@ -30,8 +40,7 @@ impl ShadowedCluster {
         }
         let mut world = World::create(settings, policies);
         for name in ["A", "B", "C", "D", "E", "F", "G", "H", "I", "J"] {
-            let join = world.join(name);
-            world.apply(Command::Join(join));
+            world.apply(join(&world, name));
         }
         world.settle(&SimulatedRound::default());
         world.settle(&SimulatedRound::default());
@@ -67,6 +76,11 @@ impl ShadowedCluster {
         self.apply(Command::Settle(Box::new(settle))).unwrap()
     }
 
+    /// Applies a request that a member has signed.
+    fn submit(&mut self, payload_type: &str, name: &str, fields: &str) {
+        self.apply(signed(&self.world.state, payload_type, name.as_bytes(), fields).unwrap());
+    }
+
     fn operate(&mut self, operation: Operation) {
         assert_eq!(self.apply(testing::operate(operation, "why", self.world.now_ms)), None);
     }
@@ -93,12 +107,9 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
         let name = names[(bits >> 20) as usize % names.len()];
         match bits >> 16 & 7 {
             0 => drop(cluster.apply(Command::Leave(Leave { node: node(name), now_ms }))),
-            1 => {
-                let amount = Amount::Exactly(1 + (bits & 63));
-                cluster.apply(Command::Claim(testing::claim(node(name), bits, amount, now_ms)));
-            }
+            1 => cluster.submit(CLAIM_TYPE, name, &format!(r#""sequence":{bits},"amount":{}"#, 1 + (bits & 63))),
             2 => cluster.operate(Operation::LiftNodes(vec![node(name)])),
-            _ => drop(cluster.apply(Command::Join(cluster.world.join(name)))),
+            _ => drop(cluster.apply(join(&cluster.world, name))),
         }
         let round = cluster.settle(&SimulatedRound { down, causes, ..SimulatedRound::default() });
         assert_eq!((round.differing_points, round.differing_standings), (0, 0), "{round:?}");
@@ -176,9 +187,7 @@ fn a_stricter_policy_bans_a_member_that_the_active_one_only_warns() {
 #[test]
 fn a_member_that_is_removed_only_in_the_shadow_returns_when_it_is_up_also_to_a_closed_network() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes:1,2,3,4", &[]);
-    let (a, now_ms) = (node("A"), cluster.world.now_ms);
-    cluster.apply(Command::Claim(testing::claim(a, 1, Amount::All, now_ms)));
-    cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::NEWEST, now_ms }));
+    let a = node("A");
     let change = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     cluster.operate(Operation::ChangeSettings([change].into()));
     // The shadow bans the member after 3 rounds, for 4 rounds. It can be removed 4 rounds later.
@@ -253,8 +262,7 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
     let round = cluster.round(&["A", "B"]);
     assert_eq!((round.real_points, round.simulated_points, round.differing_points), (Points(80), Points(30), 10));
     // The claim exceeds the points that the member earned in the shadow. It takes all of them, without a penalty.
-    let now_ms = cluster.world.now_ms;
-    cluster.apply(Command::Claim(testing::claim(node("C"), 1, Amount::Exactly(20), now_ms)));
+    cluster.submit(CLAIM_TYPE, "C", r#""sequence":1,"amount":20"#);
     assert_eq!(cluster.shadow.simulated.members[&node("C")].hot.penalties, Points::ZERO);
     assert_eq!((cluster.shadow.simulated.sum(), cluster.shadow.real.sum()), (0, 0));
 }
@@ -263,11 +271,9 @@ fn a_shadow_of_a_reward_policy_differs_only_in_points() {
 fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy() {
     for candidate in ["strikes:1,1,2,50", "strikes:7,8,9,50"] {
         let mut cluster = ShadowedCluster::new(&["flat", "strikes"], candidate, &[]);
-        cluster.apply(Command::RaiseLevel(RaiseLevel { level: FeatureLevel::FOUR, now_ms: 0 }));
         (0..3).for_each(|_| drop(cluster.round(&["A"])));
-        let (node, now_ms) = (node("A"), cluster.world.now_ms);
-        let action = OwnerAction::Object { reason: "a power cut".into() };
-        cluster.apply(Command::Owner(Box::new(testing::owner_request(node, 1, action, now_ms))));
+        let node = node("A");
+        cluster.submit(OBJECTION_TYPE, "A", r#""sequence":1,"reason":"a power cut""#);
         cluster.operate(Operation::AnswerObjection { node, accepted: true, reason: "sorry".into(), number: None });
         cluster.round(&[]);
         let hot = &cluster.shadow.simulated.members[&node].hot;
@@ -278,6 +284,7 @@ fn an_accepted_objection_restores_a_member_under_a_stricter_and_a_milder_policy(
 #[test]
 fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
     let world = ShadowedCluster::new(&["strikes"], "strikes:7,8,9,50", &[]).world;
+    let position = world.state.queue.binary_search(&node("A")).unwrap();
     let with = |standing, until| {
         let mut state = world.state.clone();
         let hot = &mut state.members.get_mut(&node("A")).unwrap().hot;
@@ -289,6 +296,6 @@ fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
     {
         let mut report = world.settlement(&SimulatedRound::default()).report;
         with(Standing::Suspended, 2).complete_report(&mut report, &with(standing, until));
-        assert_eq!(report.return_requests.get(0), asks, "{standing} until {until}");
+        assert_eq!(report.return_requests.get(position), asks, "{standing} until {until}");
     }
 }

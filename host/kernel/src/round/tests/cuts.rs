@@ -134,15 +134,20 @@ fn followers_that_lose_power_together_are_not_struck() {
 }
 
 #[test]
-fn the_only_follower_is_judged_once_an_operator_confirms_the_loss() {
-    let mut sim = Sim::new(1, 1, 1, 3);
-    sim.run(6 * I);
-    sim.set_behaviour(0, Behaviour::Dead);
-    sim.run(20 * I);
-    assert!(sim.moves.is_empty());
-    let last = sim.rounds.last().unwrap();
-    assert_eq!((last.counts.1, last.guard_result.causes), (1, cause::MISSING | cause::CUT_OFF));
-    sim.apply(testing::operate(Operation::AcceptRound, "sold", 0));
-    sim.run(32 * I);
-    assert_eq!(sim.state.members[&node(0)].hot.standing, Standing::Banned);
+fn the_only_follower_leaves_the_queue_once_an_operator_confirms_the_loss() {
+    // A super that loses all its followers cannot rule out an outage of its own. From level 6 on, that spares the strike.
+    for (level, standing) in [(FeatureLevel::FIVE, Standing::Banned), (FeatureLevel::NEWEST, Standing::Good)] {
+        let mut sim = Sim::new(1, 1, 1, 3);
+        sim.state.meta.level = level;
+        sim.run(6 * I);
+        sim.set_behaviour(0, Behaviour::Dead);
+        sim.run(20 * I);
+        assert!(sim.moves.is_empty());
+        let last = sim.rounds.last().unwrap();
+        assert_eq!((last.counts.1, last.guard_result.causes), (1, cause::MISSING | cause::CUT_OFF));
+        sim.apply(testing::operate(Operation::AcceptRound, "sold", 0));
+        sim.run(32 * I);
+        let hot = &sim.state.members[&node(0)].hot;
+        assert_eq!((hot.standing, hot.queue_state.is_out(), sim.state.meta.suspect), (standing, true, false));
+    }
 }

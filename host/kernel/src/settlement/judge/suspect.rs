@@ -82,21 +82,23 @@ mod tests {
 
     #[test]
     fn the_ban_policy_sees_only_the_answers_of_a_suspect_round_and_only_if_a_suspended_member_answered() {
-        let mut world = World::create(Settings::default(), &["strikes"]);
-        for name in ["A", "B"] {
-            world.apply(Command::Join(world.join(name))).reply.unwrap();
-        }
-        for _ in 0..3 {
-            world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
-        }
+        let [older, world] = [FeatureLevel::FOUR, FeatureLevel::NEWEST].map(|level| {
+            let mut world = World::at_level(level, Settings::default(), &["strikes"]);
+            for name in ["A", "B"] {
+                world.apply(Command::Join(world.join(name))).reply.unwrap();
+            }
+            for _ in 0..3 {
+                world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+            }
+            world
+        });
         let inputs = |world: &World, down: &str| {
             let round =
                 SimulatedRound { down: [node(down)].into(), causes: cause::MISSING, ..SimulatedRound::default() };
             let gathered = DecisionInputs::gather(&world.state, world.settlement(&round).report, Vec::new(), 0);
             gathered.inputs(Slot::Ban).map(|inputs| (inputs.round.suspect, inputs.members.presence))
         };
-        assert_eq!(inputs(&world, "B"), None, "below feature level 5");
-        world.raise_level(FeatureLevel::FIVE);
+        assert_eq!(inputs(&older, "B"), None, "below feature level 5");
         assert_eq!(inputs(&world, "A"), None);
         assert_eq!(inputs(&world, "B"), Some((false, vec![presence::UP, presence::UNKNOWN])));
     }

@@ -114,7 +114,7 @@ fn in_a_suspect_round_only_members_that_are_up_are_paid_and_nobody_is_judged() {
     let record =
         outcome.writes.iter().find_map(|write| if let RowWrite::Round(record) = write { Some(record) } else { None });
     let called: Vec<bool> = record.unwrap().slots.iter().map(|slot| slot.called).collect();
-    assert_eq!(called, [true, false]);
+    assert_eq!(called, [true, true], "the ban policy's answer is read, because it could end a suspension");
 }
 
 #[test]
@@ -130,7 +130,6 @@ fn the_seed_of_a_round_is_the_digest_of_the_previous_settlement() {
 #[test]
 fn a_round_counts_the_banned_members_outside_of_its_queue() {
     let mut world = World::create(Settings::default(), &[]);
-    world.raise_level(FeatureLevel::FIVE);
     let banned = |world: &mut World| {
         let of_round = |write| if let RowWrite::Round(record) = write { Some(record.banned) } else { None };
         world.settle(&SimulatedRound::default()).writes.into_iter().find_map(of_round).unwrap()

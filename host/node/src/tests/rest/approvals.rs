@@ -4,9 +4,10 @@ use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::json::canonical;
-use kernel::Digest;
+use kernel::{Digest, FeatureLevel};
 use serde_json::{Value, json};
 
+use super::earlier_levels::assert_unsupported;
 use super::owner_keys::check_misuse;
 use super::rig::{Rig, id, sign};
 use super::stage::{staged, strikes, upload};
@@ -21,10 +22,13 @@ fn names(approvers: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
+async fn below_level_5_there_are_no_approvers() {
+    assert_unsupported::<ApproversPayload>(FeatureLevel::FOUR, &[61, 62], list(1, 2)).await;
+}
+
+#[tokio::test]
 async fn the_list_of_approvers_changes_only_with_their_signatures_and_in_order() {
     let rig = Rig::new().await;
-    assert_eq!(rig.send::<ApproversPayload>(&[61, 62], list(1, 2)).await.code(), "unsupported");
-    rig.raise_level().await;
     let none = rig.read("/v1/approvers").await;
     assert_eq!(none, json!({ "threshold": 0, "keys": [], "next_version": 1, "require": [], "requests": [] }));
     check_misuse::<ApproversPayload>(&rig, &[61, 62], &list(1, 2)).await;
@@ -52,7 +56,6 @@ async fn the_list_of_approvers_changes_only_with_their_signatures_and_in_order()
 #[tokio::test]
 async fn a_policy_is_activated_only_with_enough_approvals() {
     let rig = Rig::new().await.with_followers(1).await;
-    rig.raise_level().await;
     let config = r#"{"warn": 1, "ban": 3, "suspend": 2}"#;
     let digest_of = |component: &[u8]| {
         Digest::of_policy(Digest::of(component), Digest::of(canonical(config).unwrap().as_bytes())).to_string()
@@ -97,7 +100,6 @@ async fn a_policy_is_activated_only_with_enough_approvals() {
 #[tokio::test]
 async fn a_refused_change_passes_once_the_approvers_have_signed_its_words() {
     let rig = Rig::new().await;
-    rig.raise_level().await;
     let mut first = list(1, 2);
     first["require"] = json!(["settings"]);
     rig.send::<ApproversPayload>(&[61, 62], first).await.ok();

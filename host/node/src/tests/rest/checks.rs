@@ -12,7 +12,7 @@ use kernel::checks::service::{Host, Service};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Indexed, Presence, fact, guard};
-use kernel::{Command, Join, RoundId, Seat};
+use kernel::{Command, FeatureLevel, Join, RoundId, Seat};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
@@ -29,7 +29,6 @@ impl Rig {
     /// Six followers that serve on port 80 of their own addresses, and have passed.
     pub(super) async fn with_services(mode: &str, options: RigOptions) -> Self {
         let mut rig = Self::with_options(&Disks::memory(), options).await.with_followers(6).await;
-        rig.raise_level().await;
         for node in (1..=6).map(|n| key(n).id()) {
             let join = rig.group.read(|state| state.members[&node].join(node, 0));
             rig.propose(Command::Join(Join { service: Service::new(80, "/debian", "").ok(), ..join })).await;
@@ -172,7 +171,7 @@ async fn an_operator_approves_and_withdraws_an_endpoint() {
 
 #[tokio::test]
 async fn nothing_about_checks_enters_the_log_before_all_supers_can_read_it() {
-    let rig = Rig::new().await.with_followers(1).await;
+    let rig = Rig::at_level(FeatureLevel::FOUR).await.with_followers(1).await;
     let before = rig.fingerprint();
     for (method, path, body) in [
         ("PUT", node_path(1, "/endpoint"), json!({ "endpoint": "example.org:80" })),

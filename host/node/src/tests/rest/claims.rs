@@ -59,7 +59,6 @@ async fn a_repeated_claim_is_paid_once() {
 #[tokio::test]
 async fn a_claim_with_another_expiry_is_identified_by_its_sequence() {
     let rig = rig_with_earnings().await;
-    rig.raise_level().await;
     let with = |expires_in_ms: u64, amount: u64| {
         let mut claim = payload(&rig, 7, amount);
         claim["expires_ms"] = json!(rig.group.now_ms() + expires_in_ms);
@@ -82,7 +81,6 @@ async fn a_claim_with_another_expiry_is_identified_by_its_sequence() {
 #[tokio::test]
 async fn a_claim_that_is_signed_again_after_a_later_one_gets_the_first_answer() {
     let rig = rig_with_earnings().await;
-    rig.raise_level().await;
     let first = send(&rig, &signed_claim(1, &payload(&rig, 7, 5))).await;
     assert_eq!(send(&rig, &signed_claim(1, &payload(&rig, 8, 6))).await.status, StatusCode::OK);
     let mut again = payload(&rig, 7, 5);
@@ -131,7 +129,6 @@ async fn an_over_claim_costs_its_penalty_once() {
 #[tokio::test]
 async fn an_over_claim_uses_up_its_idempotency_key() {
     let rig = rig_with_earnings().await;
-    rig.raise_level().await;
     let claim = async |idempotency_key: &str, sequence, amount: u64| {
         let body = signed_claim(1, &payload(&rig, sequence, amount)).to_string();
         let request = Request::post("/v1/claims").header("idempotency-key", idempotency_key);

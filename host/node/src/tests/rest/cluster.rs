@@ -133,8 +133,6 @@ async fn only_a_local_read_checks_its_token_against_the_last_state() {
     let body = json!({ "node": second.key.to_string(), "address": second.address });
     assert_eq!(first.operate("POST", MEMBERS, &body).await.status, StatusCode::CREATED);
     with_timeout(second.group.wait_until_joined()).await.unwrap();
-    let level = kernel::testing::raise_level(kernel::FeatureLevel::NEWEST, first.group.now_ms());
-    with_timeout(first.group.propose(level)).await.unwrap().unwrap();
     let dana =
         json!({ "name": "dana", "role": "auditor", "digest": Digest::of(b"dana").to_string(), "reason": "test" });
     let added = first.operate("POST", "/v1/operators", &dana).await;

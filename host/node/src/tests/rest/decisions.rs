@@ -60,7 +60,6 @@ async fn a_compensation_with_a_key_is_paid_once() {
     let before = earned();
     let line = json!({ "node": node.to_string(), "points": 5, "round": 1 });
     let body = |key: &str| json!({ "lines": [line], "reason": "ours", "key": key });
-    rig.raise_level().await;
     assert_eq!(
         rig.operate("POST", "/v1/compensations", &body("march")).await.json(),
         json!({ "lines": 1, "points": 5 })
@@ -189,7 +188,8 @@ async fn an_invalid_change_has_no_effect_and_names_the_field() {
 
 #[tokio::test]
 async fn a_change_returns_its_effects_and_a_preview_changes_nothing() {
-    let rig = Rig::new().await.with_followers(3).await;
+    let mut rig = Rig::new().await.with_followers(3).await;
+    rig.settle(&[]).await;
     let before = rig.fingerprint();
     let body = json!({ "settings": { "guardrails.points_member": 0, "cluster.accept_versions": ">=0.2, <0.3" } });
     let preview = rig.operate("POST", "/v1/settings/preview", &body).await;

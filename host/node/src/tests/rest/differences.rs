@@ -23,7 +23,6 @@ async fn settle_twice(rig: &mut Rig) {
 
 async fn with_builtin_ban_policy() -> Rig {
     let mut rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     let staged = upload(&rig, "/v1/policies/ban", &[("builtin", b"ban-strikes")]).await.ok();
     assert_eq!(staged["diff"][0]["key"], "(component)");
     activate(&mut rig, &staged).await;
@@ -90,7 +89,6 @@ async fn the_change_log_remembers_dropped_policies_and_the_interval_of_its_time(
 #[tokio::test]
 async fn a_form_names_exactly_one_component() {
     let rig = Rig::new().await;
-    rig.raise_level().await;
     let before = rig.fingerprint();
     let (name, file) = (("builtin", b"ban-strikes".as_slice()), ("component", builtin::BAN.component));
     for (slot, parts, words) in [
@@ -127,7 +125,6 @@ async fn settings_are_shown_previewed_and_logged_with_their_units() {
 #[tokio::test]
 async fn the_change_log_names_nodes_and_authors_and_is_filtered_by_them() {
     let rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     let token = rig.add_operator("night-shift", OperatorRole::Operator, None).await;
     let ban = json!({ "node": "follower-1", "rounds": 5, "reason": "Abuse report" });
     rig.with_token(&token, "POST", "/v1/bans", &ban).await.ok();

@@ -4,7 +4,7 @@ use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload, PayoutAddr
 use api::text::format_utc;
 use kernel::members::list::key_of;
 use kernel::members::list::rows::{InputRow, prepare};
-use kernel::{Command, FeatureLevel, Leave, Operation, RaiseLevel};
+use kernel::{Command, FeatureLevel, Leave, Operation};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
@@ -14,10 +14,13 @@ const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Two followers, with a round 20 minutes after each hour of three days in UTC. Returns the dates of those days.
-pub async fn three_days(level: FeatureLevel) -> (Rig, [String; 3]) {
-    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
+pub async fn three_days() -> (Rig, [String; 3]) {
+    three_days_at(FeatureLevel::NEWEST).await
+}
+
+async fn three_days_at(level: FeatureLevel) -> (Rig, [String; 3]) {
+    let options = RigOptions { history_bytes: 20_000, level, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
-    rig.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: rig.group.now_ms() })).await;
     let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
     for hour in 0..72 {
         rig.settle_at(&[], midnight + hour * HOUR_MS + 20 * 60_000).await;
@@ -34,7 +37,7 @@ fn periods(answer: &Value) -> Vec<String> {
 
 #[tokio::test]
 async fn days_are_exact_in_every_zone_after_their_rounds_are_deleted() {
-    let (rig, [first, second, last]) = three_days(FeatureLevel::NEWEST).await;
+    let (rig, [first, second, last]) = three_days().await;
     let path = |zone: &str| format!("/v1/earnings?keys=follower-1&tz={zone}&from={first}&to={last}");
     assert_eq!(periods(&rig.read(&path("UTC")).await), ["240 exact", "240 exact", "240 open"]);
     // These days begin at 18:30 and at 18:15 in UTC, on both sides of a round.
@@ -55,7 +58,7 @@ async fn days_are_exact_in_every_zone_after_their_rounds_are_deleted() {
 
 #[tokio::test]
 async fn local_days_of_an_earlier_release_are_approximate() {
-    let (rig, [first, second, _]) = three_days(FeatureLevel::FOUR).await;
+    let (rig, [first, second, _]) = three_days_at(FeatureLevel::FOUR).await;
     let path = |zone: &str| format!("/v1/earnings?keys=follower-1&tz={zone}&from={first}&to={second}");
     assert_eq!(periods(&rig.read(&path("UTC")).await), ["240 exact", "240 exact"]);
     let answer = rig.read(&path("Asia/Kolkata")).await;
@@ -71,7 +74,6 @@ async fn local_days_of_an_earlier_release_are_approximate() {
 #[tokio::test]
 async fn penalties_and_compensations_count_and_claims_do_not_also_under_a_new_key() {
     let mut rig = Rig::new().await.with_followers(3).await;
-    rig.raise_level().await;
     for _ in 0..3 {
         rig.settle(&[]).await;
     }
@@ -107,8 +109,7 @@ async fn penalties_and_compensations_count_and_claims_do_not_also_under_a_new_ke
 
 /// The owner 50 gets followers 1 and 2, at the given level.
 async fn two_owned_nodes(level: FeatureLevel) -> Rig {
-    let mut rig = Rig::new().await.with_followers(2).await;
-    rig.propose(Command::RaiseLevel(RaiseLevel { level, now_ms: rig.group.now_ms() })).await;
+    let mut rig = Rig::at_level(level).await.with_followers(2).await;
     rig.settle(&[]).await;
     for node in [1, 2] {
         rig.send::<OwnerPayload>(&[node, 50], json!({ "sequence": 1, "node": id(node), "owner": id(50) })).await.ok();
@@ -154,7 +155,7 @@ async fn a_removed_node_stays_with_its_owner_and_earlier_data_has_a_note() {
     let mut rig = two_owned_nodes(FeatureLevel::FIVE).await;
     let path = format!("/v1/earnings?owner={}&from=2020-01&to=2099-01&by=month", id(50));
     assert!(rig.read(&path).await["notes"][0].as_str().unwrap().contains("no record of owners before its next"));
-    rig.raise_level().await;
+    rig.raise_level(FeatureLevel::NEWEST).await;
     rig.propose(Command::Leave(Leave { node: key(1).id(), now_ms: rig.group.now_ms() })).await;
     // The member stays until its signed request has expired.
     for hour in 1..=6 {
@@ -171,7 +172,6 @@ async fn a_removed_node_stays_with_its_owner_and_earlier_data_has_a_note() {
 #[tokio::test]
 async fn a_listed_member_has_earnings_from_its_claim_on() {
     let mut rig = Rig::new().await;
-    rig.raise_level().await;
     let rows = ["http://a.org", "http://b.org"].map(|url| InputRow { url: url.into(), ..InputRow::default() });
     for part in rig.group.read(|state| state.plan_sync("mirrors", prepare(&rows)).unwrap().parts()) {
         rig.decide(Operation::ChangeList(part.into())).await;
@@ -190,7 +190,7 @@ async fn a_listed_member_has_earnings_from_its_claim_on() {
 
 #[tokio::test]
 async fn earnings_are_exported_as_csv() {
-    let (rig, [first, second, _]) = three_days(FeatureLevel::NEWEST).await;
+    let (rig, [first, second, _]) = three_days().await;
     let file = rig.get(&format!("/v1/earnings?keys=follower-2,follower-1&from={first}&to={second}&format=csv")).await;
     let name = format!("attachment; filename=\"earnings-2-nodes-{first}-to-{second}.csv\"");
     assert_eq!(file.headers["content-disposition"], name);

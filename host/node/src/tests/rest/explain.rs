@@ -34,7 +34,6 @@ async fn the_advice_follows_what_the_supers_saw_last() {
         (fact::MISSED | fact::FLOOD, true, "invalid_messages"),
     ] {
         let mut rig = Rig::new().await.with_followers(4).await;
-        rig.raise_level().await;
         rig.settle(&[]).await;
         rig.settle_with(&[1], rig.group.now_ms(), |report, state| {
             let at = state.queue.binary_search(&key(1).id()).unwrap();
@@ -53,7 +52,6 @@ async fn the_advice_follows_what_the_supers_saw_last() {
 #[tokio::test]
 async fn the_first_line_says_what_happened_with_or_without_a_strike() {
     let mut rig = Rig::new().await.with_followers(8).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     rig.propose(Command::Leave(Leave { node: key(8).id(), now_ms: 0 })).await;
     let round = rig.settle(&[1, 2, 3, 4, 5, 6, 8]).await;
@@ -74,7 +72,6 @@ async fn the_first_line_says_what_happened_with_or_without_a_strike() {
 #[tokio::test]
 async fn a_warning_stays_visible_after_the_recovery() {
     let mut rig = Rig::new().await.with_followers(4).await;
-    rig.raise_level().await;
     let start_ms = rig.group.now_ms();
     for (down, after_ms) in [(&[][..], 0), (&[1], 10_000), (&[], 20_000), (&[], 30_000)] {
         rig.settle_at(down, start_ms + after_ms).await;
@@ -99,12 +96,11 @@ async fn a_warning_stays_visible_after_the_recovery() {
 async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(6).await;
-    rig.raise_level().await;
     for down in [&[][..], &[1], &[1, 2], &[]] {
         rig.settle(down).await;
     }
     let fresh = rig.read(&path(1, "")).await;
-    assert_eq!((&fresh["round"], &fresh["recent"]), (&json!(4), &json!(["out", "up", "down", "down"])));
+    assert_eq!((&fresh["round"], &fresh["recent"]), (&json!(4), &json!(["unknown", "up", "down", "down"])));
     assert_eq!(fresh["verdict"], json!({ "standing": "banned", "strikes": 2, "rounds": 5 }));
     let day = &fresh["reliability"]["uptime"][1];
     assert_eq!(json!([day["rounds_up"], day["rounds_down"], day["median_percent"]]), json!([1, 2, 100.0]));
@@ -141,7 +137,6 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
 #[tokio::test]
 async fn each_member_gets_its_own_part_of_a_round_even_if_others_were_removed() {
     let mut rig = Rig::new().await.with_followers(8).await;
-    rig.raise_level().await;
     let mut by_key: Vec<u8> = (1..=8).collect();
     by_key.sort_by_key(|n| key(*n).id());
     let (removed, down) = (by_key[0], [by_key[0], by_key[2], by_key[5]]);
@@ -175,7 +170,6 @@ async fn each_member_gets_its_own_part_of_a_round_even_if_others_were_removed() 
 #[tokio::test]
 async fn a_ban_by_an_operator_is_not_blamed_on_the_policy() {
     let mut rig = Rig::new().await.with_followers(1).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     rig.decide(Operation::Ban { node: key(1).id(), rounds: 3 }).await;
     rig.settle(&[]).await;

@@ -9,8 +9,6 @@ use super::rig::{Rig, key};
 async fn a_node_that_fails_often_leads_the_ranking_from_the_second_week() {
     let mut rig = Rig::new().await.with_followers(3).await;
     let route = format!("/v1/nodes/{}/forecast", key(2).id());
-    assert_eq!(rig.read(&route).await["sentences"], json!([]), "nothing is counted below level 3");
-    rig.raise_level().await;
     let midnight_ms = (rig.group.now_ms() + HOUR_MS).next_multiple_of(24 * HOUR_MS);
     for hour in 0..=300 {
         rig.settle_at(if hour % 2 == 1 { &[2] } else { &[] }, midnight_ms + hour * HOUR_MS).await;

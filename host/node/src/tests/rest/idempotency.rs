@@ -5,7 +5,7 @@ use std::task::Poll;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::{Command, FeatureLevel, RaiseLevel, Standing};
+use kernel::{FeatureLevel, Standing};
 use serde_json::{Value, json};
 
 use super::cluster::{MEMBERS, promote};
@@ -22,7 +22,6 @@ pub async fn send(router: &Router, idempotency_key: &str, (method, path): (&str,
 #[tokio::test]
 async fn a_repeated_request_gets_the_first_answer_and_has_no_second_effect() {
     let mut rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     let node = key(1).id();
     let ban = json!({ "node": node.to_string(), "rounds": 3, "reason": "asked" });
     let first = send(&rig.router, "one", ("POST", "/v1/bans"), &ban).await;
@@ -48,7 +47,6 @@ async fn a_repeated_request_gets_the_first_answer_and_has_no_second_effect() {
 #[tokio::test]
 async fn a_request_with_a_key_names_the_complete_node() {
     let rig = Rig::new().await.with_followers(1).await;
-    rig.raise_level().await;
     let node = key(1).id().to_string();
     let (short, body) = (format!("/v1/nodes/{}/class", &node[..8]), json!({ "class": 2 }));
     let refused = send(&rig.router, "one", ("PUT", &short), &body).await;
@@ -65,14 +63,14 @@ async fn a_request_with_a_key_names_the_complete_node() {
 
 #[tokio::test]
 async fn a_key_is_refused_until_all_supers_support_it() {
-    let rig = Rig::new().await.with_followers(1).await;
+    let rig = Rig::at_level(FeatureLevel::ONE).await.with_followers(1).await;
     let before = rig.fingerprint();
     let body = json!({ "class": 2 });
     let path = format!("/v1/nodes/{}/class", key(1).id());
     let refused = send(&rig.router, "one", ("PUT", &path), &body).await;
     assert_eq!((refused.code().as_str(), refused.status.as_u16()), ("keys_unsupported", 503));
     assert_eq!(rig.fingerprint(), before);
-    rig.raise_level().await;
+    rig.raise_level(FeatureLevel::TWO).await;
     assert_eq!(send(&rig.router, "one", ("PUT", &path), &body).await.status, StatusCode::OK);
 }
 
@@ -99,8 +97,6 @@ async fn a_dry_run_names_each_refused_line_and_pays_nothing() {
 #[tokio::test]
 async fn another_super_gives_the_first_answer_after_a_change_of_the_leader() {
     let [first, second] = pair().await;
-    let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: first.group.now_ms() };
-    first.group.propose(Command::RaiseLevel(raise)).await.unwrap().unwrap();
     let body = json!({ "node": second.key.to_string(), "address": second.address });
     let added = send(&first.router, "add", ("POST", MEMBERS), &body).await;
     assert_eq!(added.status, StatusCode::CREATED, "{}", added.text);
@@ -127,8 +123,6 @@ async fn another_super_gives_the_first_answer_after_a_change_of_the_leader() {
 #[tokio::test]
 async fn a_change_of_the_group_whose_answer_was_not_stored_is_recognised() {
     let [first, second] = pair().await;
-    let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: first.group.now_ms() };
-    first.group.propose(Command::RaiseLevel(raise)).await.unwrap().unwrap();
     let (added, member) =
         (json!({ "node": second.key.to_string(), "address": second.address }), format!("{MEMBERS}/{}", second.key));
     for (method, path, body, status) in [

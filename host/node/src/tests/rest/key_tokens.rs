@@ -19,7 +19,6 @@ const STRANGER: u8 = 60;
 /// Followers 1 to 3 were paid in `jan`, at `account-N`. The first has an owner.
 async fn rig() -> Rig {
     let mut rig = Rig::new().await.with_followers(3).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     rig.send::<OwnerPayload>(&[1, OWNER], json!({ "sequence": 1, "node": id(1), "owner": id(OWNER) })).await.ok();
     for (signer, node) in [(OWNER, 1), (2, 2), (3, 3)] {

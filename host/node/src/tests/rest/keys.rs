@@ -8,7 +8,6 @@ use super::rig::{Rig, id};
 /// A closed network with two members.
 async fn closed_rig() -> Rig {
     let rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     assert_eq!(rig.read("/v1/status").await["closed"], false);
     rig.operate("PUT", "/v1/settings", &json!({ "settings": { "cluster.admission": "invited" } })).await.ok();
     assert_eq!(rig.read("/v1/status").await["closed"], true);

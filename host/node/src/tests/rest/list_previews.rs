@@ -55,7 +55,6 @@ async fn rounds_below_a_minute_get_a_warning_if_a_sync_brings_servers() {
 #[tokio::test]
 async fn a_list_that_no_super_would_check_gets_a_warning() {
     let (without_check, mut checks_off) = (Rig::new().await, polite_cluster().await);
-    without_check.raise_level().await;
     set_interval(&without_check, 60_000).await;
     without_check.operate("PUT", "/v1/settings", &json!({ "settings": { "checks.mode": "enforce" } })).await.ok();
     checks_off.set_mode("off").await;

@@ -22,7 +22,6 @@ fn node(host: &str) -> NodeId {
 /// A cluster whose list has `a.org`, `b.org` and `c.org`. They are in the queue, and checks are off.
 async fn with_list() -> Rig {
     let mut rig = Rig::new().await;
-    rig.raise_level().await;
     sync(&rig, &["a.org", "b.org", "c.org"]).await;
     assert_says(&explain(&rig, "a.org").await, &["a.org", "It has never passed a check."]);
     assert_eq!(rig.read("/v1/followers/summary").await["text"], "0 of 3 up, 3 unknown");

@@ -38,7 +38,7 @@ async fn every_list_is_complete_in_both_directions() {
     for (path, list, count) in [
         ("/v1/rounds", "rounds", 6),
         ("/v1/bans", "bans", 2),
-        ("/v1/changes", "changes", 6),
+        ("/v1/changes", "changes", 7),
         (moves.as_str(), "moves", 2),
         (entries.as_str(), "entries", 5),
     ] {
@@ -185,8 +185,9 @@ async fn the_age_of_the_last_answer_grows_while_a_node_is_down() {
     let path = format!("/v1/nodes/{}", key(1).id());
     rig.settle(&[]).await;
     let interval = rig.group.read(|state| state.meta.settings.interval_ms);
-    for _ in 0..3 {
-        rig.settle(&[1]).await;
+    let answered_ms = rig.group.now_ms();
+    for round in 1..=3 {
+        rig.settle_at(&[1], answered_ms + round * interval).await;
     }
     let age = rig.read(&path).await["last_answer_ago_ms"].as_u64().unwrap();
     assert!(age >= 3 * interval, "{age} ms after three rounds of {interval} ms");

@@ -8,6 +8,7 @@ mod cluster;
 mod console;
 mod decisions;
 mod differences;
+mod earlier_levels;
 mod earnings;
 mod entries;
 mod event_source;

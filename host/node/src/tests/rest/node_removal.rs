@@ -8,8 +8,6 @@ async fn an_operator_removes_members_that_left() {
     let mut rig = Rig::new().await.with_followers(3).await;
     let path = format!("/v1/nodes/{}", key(1).id());
     let reason = json!({ "reason": "gone" });
-    assert_eq!(rig.operate("DELETE", &path, &reason).await.code(), "unsupported");
-    rig.raise_level().await;
     assert_eq!(rig.operate("DELETE", &path, &reason).await.code(), "not_removable", "it is in the queue");
     rig.settle(&[]).await;
     for n in [1, 2] {

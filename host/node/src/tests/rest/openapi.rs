@@ -293,7 +293,6 @@ async fn the_data_of_every_event_matches_its_schema() {
     assert!(rig.operate("PUT", "/v1/settings", &settings).await.status.is_success());
     let class = format!("/v1/nodes/{node}/class");
     assert!(rig.operate("PUT", &class, &json!({ "class": 2 })).await.status.is_success());
-    rig.raise_level().await;
     rig.decide(Operation::ClosePayout { name: "may".into(), minimum: 1 }).await;
     rig.publish();
 

@@ -11,8 +11,6 @@ async fn an_operator_is_added_named_in_the_change_log_and_revoked() {
     let rig = Rig::new().await.with_followers(1).await;
     let digest = Digest::of(b"secret").to_string();
     let ada = json!({ "name": "ada", "role": "operator", "digest": digest, "valid_ms": 3_600_000 });
-    assert_eq!(rig.operate("POST", "/v1/operators", &ada).await.code(), "unsupported");
-    rig.raise_level().await;
     let added = rig.operate("POST", "/v1/operators", &ada).await;
     assert_eq!(added.status, StatusCode::CREATED, "{}", added.text);
     let added = added.json();
@@ -44,7 +42,6 @@ async fn an_operator_is_added_named_in_the_change_log_and_revoked() {
 #[tokio::test]
 async fn an_operator_invites_followers_but_adds_no_super_and_approves_no_endpoint() {
     let rig = Rig::new().await;
-    rig.raise_level().await;
     let token = rig.add_operator("ada", OperatorRole::Operator, None).await;
     let permit = |secret: &str, role: &str| json!({ "digest": Digest::of(secret.as_bytes()).to_string(), "role": role, "valid_ms": 600_000 });
     let revoke = |secret: &str| json!({ "digest": permit(secret, "")["digest"] });
@@ -71,7 +68,6 @@ async fn an_operator_invites_followers_but_adds_no_super_and_approves_no_endpoin
 #[tokio::test]
 async fn two_operators_can_use_the_same_idempotency_key() {
     let rig = Rig::new().await.with_followers(1).await;
-    rig.raise_level().await;
     for (name, class) in [("ada", 1), ("bob", 2)] {
         let token = rig.add_operator(name, OperatorRole::Operator, None).await;
         let request = Request::put(format!("/v1/nodes/{}/class", id(1)))

@@ -8,9 +8,7 @@ use serde_json::{Value, json};
 use super::rig::{Rig, column, id, key};
 
 async fn rig(followers: u8) -> Rig {
-    let rig = Rig::new().await.with_followers(followers).await;
-    rig.raise_level().await;
-    rig
+    Rig::new().await.with_followers(followers).await
 }
 
 /// The names on each page of a list.

@@ -14,8 +14,6 @@ use super::rig::{Rig, id, key, sign};
 async fn owned_rig() -> Rig {
     let mut rig = Rig::new().await.with_followers(3).await;
     let owner = json!({ "sequence": 1, "node": id(1), "owner": id(50) });
-    assert_eq!(rig.send::<OwnerPayload>(&[1, 50], owner.clone()).await.code(), "unsupported");
-    rig.raise_level().await;
     for _ in 0..2 {
         rig.settle(&[]).await;
     }

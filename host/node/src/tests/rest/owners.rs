@@ -17,8 +17,6 @@ async fn maintenance_is_declared_listed_and_ended_and_refusals_stay_out_of_the_l
     let rig = Rig::new().await.with_followers(3).await;
     let start_ms = rig.group.now_ms() + 3_600_000;
     let hour = json!({ "sequence": 1, "start_ms": start_ms, "end_ms": start_ms + 3_600_000 });
-    assert_eq!(send(&rig, 1, DECLARE, hour.clone()).await.code(), "unsupported");
-    rig.raise_level().await;
     for n in [1, 2] {
         assert_eq!(send(&rig, n, DECLARE, hour.clone()).await.json()["available_ms"], 7 * 3_600_000);
     }
@@ -44,7 +42,6 @@ async fn maintenance_is_declared_listed_and_ended_and_refusals_stay_out_of_the_l
 #[tokio::test]
 async fn the_details_of_a_node_show_the_answer_to_its_objection_and_its_retirement() {
     let mut rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     for down in [&[][..], &[1], &[1]] {
         rig.settle(down).await;
     }

@@ -7,7 +7,6 @@ use super::rig::{Rig, column};
 #[tokio::test]
 async fn visitors_read_the_texts_that_an_operator_sets_keeps_and_clears() {
     let rig = Rig::new().await;
-    rig.raise_level().await;
     let mut expected = json!({ "title": null, "text": null, "notice": null, "notice_ms": null, "group_by": null });
     assert_eq!(rig.read("/v1/page").await, expected);
 
@@ -30,8 +29,6 @@ async fn visitors_read_the_texts_that_an_operator_sets_keeps_and_clears() {
 async fn a_refused_change_of_the_page_names_its_cause_and_sets_no_text() {
     let rig = Rig::new().await;
     let empty = rig.read("/v1/page").await;
-    assert_eq!(rig.operate("PUT", "/v1/page", &json!({ "title": "Mirrors" })).await.code(), "unsupported");
-    rig.raise_level().await;
     for (body, code, cause) in [
         (json!({ "title": "x".repeat(81), "text": "Welcome." }), "malformed", "the title"),
         (json!({ "title": "Mirrors", "group_by": "Country" }), "malformed", "the label to group by"),

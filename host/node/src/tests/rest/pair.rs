@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
-use kernel::{CreateCluster, NodeId, Settings, Super, testing};
+use kernel::{CreateCluster, FeatureLevel, NodeId, Settings, Super, testing};
 use raft::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 use rest::App;
 use rest::access::AdminAuth;
@@ -103,6 +103,12 @@ impl TestSuper {
             may_create_cluster: n == 0,
         };
         let group = with_timeout(Group::open(options)).await.unwrap();
+        if n == 0 {
+            with_timeout(group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms())))
+                .await
+                .unwrap()
+                .unwrap();
+        }
         supers.0.lock().unwrap().insert(address.clone(), (key, group.clone()));
         let (order, order_receiver) = watch::channel(PingOrder::default());
         let context = super_context(&name, Arc::new(super_part(key, group.clone(), store, order_receiver)));

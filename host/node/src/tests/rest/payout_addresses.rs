@@ -23,8 +23,6 @@ fn last_event(rig: &mut Rig, kind: EventKind) -> Value {
 #[tokio::test]
 async fn the_owner_sets_and_clears_the_address_and_refusals_stay_out_of_the_log() {
     let mut rig = Rig::new().await.with_followers(2).await;
-    assert_eq!(rig.send::<PayoutAddressPayload>(&[1], fields(1, ADDRESS)).await.code(), "unsupported");
-    rig.raise_level().await;
     check_misuse::<PayoutAddressPayload>(&rig, &[1], &fields(1, ADDRESS)).await;
     let set = rig.send::<PayoutAddressPayload>(&[1], fields(1, ADDRESS.to_lowercase())).await.ok();
     assert_eq!(set["payout_address"], ADDRESS);
@@ -53,7 +51,6 @@ async fn the_owner_sets_and_clears_the_address_and_refusals_stay_out_of_the_log(
 #[tokio::test]
 async fn a_payout_is_an_event_and_a_change() {
     let mut rig = Rig::new().await.with_followers(2).await;
-    rig.raise_level().await;
     rig.send::<PayoutAddressPayload>(&[1], fields(1, ADDRESS)).await.ok();
     rig.settle(&[]).await;
     rig.decide(Operation::ClosePayout { name: "2026-11".into(), minimum: 1 }).await;

@@ -12,8 +12,6 @@ use super::rig::{Answer, Rig, column, id};
 /// Followers 1 to 4 have earned 20, 20, 10 and 20 points. The last has no address.
 async fn rig() -> Rig {
     let mut rig = Rig::new().await.with_followers(4).await;
-    assert_eq!(close(&rig, json!({ "name": "early" })).await.code(), "unsupported");
-    rig.raise_level().await;
     rig.settle(&[]).await;
     rig.settle(&[3]).await;
     for (node, address) in [(1, "DE02 1203"), (2, "=1+1,\"x"), (3, "DE02 1203")] {
@@ -143,7 +141,7 @@ async fn an_invalid_payout_is_refused_also_in_a_preview() {
 
 #[tokio::test]
 async fn a_late_close_pays_what_earnings_reports_for_its_period() {
-    let (rig, [first, second, last]) = three_days(FeatureLevel::NEWEST).await;
+    let (rig, [first, second, last]) = three_days().await;
     set_address(&rig, 1, 1, "one").await;
     set_address(&rig, 2, 1, "two").await;
     // Neither a later compensation nor a claim may move points into the period.
@@ -214,8 +212,7 @@ async fn a_preview_warns_of_likely_mistakes() {
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));
 
-    let older = Rig::new().await;
-    older.propose(kernel::testing::raise_level(FeatureLevel::FIVE, older.group.now_ms())).await;
+    let older = Rig::at_level(FeatureLevel::FIVE).await;
     let shown = preview(&older, json!({ "name": "a" })).await;
     assert_eq!(
         json!([shown["preview_digest"], column(&shown["warnings"], "code")]),
@@ -257,7 +254,6 @@ async fn returned_rows_are_no_income_and_are_paid_once_by_the_next_payout() {
 #[tokio::test]
 async fn rows_are_searched_and_sorted_by_name() {
     let mut rig = Rig::new().await.with_followers(10).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     for (node, address) in [(1, "One"), (2, "two"), (10, "One")] {
         set_address(&rig, node, 1, address).await;
@@ -312,7 +308,7 @@ async fn a_preview_warns_if_waiting_points_get_another_rate() {
 
 #[tokio::test]
 async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period() {
-    let (rig, [first, second, _]) = three_days(FeatureLevel::NEWEST).await;
+    let (rig, [first, second, _]) = three_days().await;
     let listed = async |node: u8| {
         let path = format!("/v1/earnings?keys=follower-{node}&from={first}&to={first}");
         column(&rig.read(&path).await["payouts"], "payout")

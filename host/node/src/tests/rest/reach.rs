@@ -8,7 +8,6 @@ use super::rig::{Rig, RigOptions, column};
 async fn rig_after(rounds: u64, history_bytes: u64) -> Rig {
     let options = RigOptions { history_bytes, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
-    rig.raise_level().await;
     for _ in 1..rounds {
         rig.settle(&[]).await;
     }

@@ -78,11 +78,13 @@ pub struct RigOptions {
     pub public_addresses: bool,
     pub public_inputs: bool,
     pub history_bytes: u64,
+    /// The feature level of a new cluster.
+    pub level: FeatureLevel,
 }
 
 impl Default for RigOptions {
     fn default() -> Self {
-        Self { public_addresses: false, public_inputs: false, history_bytes: 64 << 20 }
+        Self { public_addresses: false, public_inputs: false, history_bytes: 64 << 20, level: FeatureLevel::NEWEST }
     }
 }
 
@@ -145,6 +147,11 @@ impl Rig {
         Self::with_addresses(false).await
     }
 
+    /// For a test of an earlier level's rules or of an upgrade. All other rigs have the newest level.
+    pub async fn at_level(level: FeatureLevel) -> Self {
+        Self::with_options(&Disks::memory(), RigOptions { level, ..RigOptions::default() }).await
+    }
+
     pub async fn with_addresses(public_addresses: bool) -> Self {
         Self::on(&Disks::memory(), public_addresses).await
     }
@@ -155,7 +162,7 @@ impl Rig {
     }
 
     pub async fn with_options(disks: &Disks, options: RigOptions) -> Self {
-        let RigOptions { public_addresses, public_inputs, history_bytes } = options;
+        let RigOptions { public_addresses, public_inputs, history_bytes, level } = options;
         let (metrics, tasks) = (participating_metrics(), Tasks::new());
         let store = Arc::new(disks.open(history_bytes).unwrap());
         let node = key(200).id();
@@ -173,6 +180,7 @@ impl Rig {
         let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
         let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
         if is_created {
+            rig.raise_level(level).await;
             for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
                 rig.install(slot, "{\"level\":3}", description()).await;
             }
@@ -194,9 +202,8 @@ impl Rig {
         self.group.propose(command).await.unwrap().unwrap()
     }
 
-    /// Activates the latest feature level.
-    pub async fn raise_level(&self) {
-        self.propose(testing::raise_level(FeatureLevel::NEWEST, self.group.now_ms())).await;
+    pub async fn raise_level(&self, level: FeatureLevel) {
+        self.propose(testing::raise_level(level, self.group.now_ms())).await;
     }
 
     pub async fn decide(&self, operation: Operation) -> Reply {

@@ -48,7 +48,6 @@ fn documented() -> Rights {
 async fn rig() -> Rig {
     let options = RigOptions { public_inputs: true, ..RigOptions::default() };
     let rig = Rig::with_options(&Disks::memory(), options).await.with_followers(3).await;
-    rig.raise_level().await;
     add(&rig, "expired", OperatorRole::Admin, Some(1)).await;
     add(&rig, "revoked", OperatorRole::Admin, None).await;
     rig.decide(Operation::RevokeOperator("revoked".into())).await;

@@ -144,11 +144,7 @@ async fn an_emergency_skips_the_notice_period_and_is_marked() {
 async fn a_check_is_staged_activated_and_rolled_back_but_cannot_be_simulated() {
     let rig = Rig::new().await.with_followers(1).await;
     let parts = [("component", builtin::find("check-ntp").unwrap().component)];
-    let before = rig.fingerprint();
-    assert_eq!(upload(&rig, "/v1/policies/check", &parts).await.code(), "unsupported");
-    assert_eq!(rig.fingerprint(), before);
 
-    rig.raise_level().await;
     let digest = json!({ "digest": upload(&rig, "/v1/policies/check", &parts).await.json()["digest"] });
     for answer in [
         upload(&rig, "/v1/policies/check?dry_run=true", &parts).await,

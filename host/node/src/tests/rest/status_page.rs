@@ -23,7 +23,6 @@ fn sums(answer: &Value, days_ago: usize) -> Value {
 async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     let options = RigOptions { history_bytes: 4_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(5).await;
-    rig.raise_level().await;
     let tomorrow = rig.group.now_ms().next_multiple_of(DAY_MS);
     rig.decide(Operation::Ban { node: key(2).id(), rounds: 100 }).await;
     rig.propose(Command::Leave(Leave { node: key(3).id(), now_ms: rig.group.now_ms() })).await;
@@ -64,7 +63,6 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
 #[tokio::test]
 async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
     let mut rig = Rig::new().await.with_followers(25).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     assert_eq!(rig.read("/v1/page/nodes").await["groups"], json!([]));
     for (node, country) in [(1, "DE"), (2, "CH, de, De"), (24, "AT"), (25, "AT")] {
@@ -94,7 +92,6 @@ async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
 #[tokio::test]
 async fn a_suspect_round_is_doubtful_for_the_network_the_node_and_its_badge() {
     let mut rig = Rig::new().await.with_followers(12).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     let (down, now_ms) = ([1, 2, 3, 4, 5, 6, 7, 8, 9], rig.group.now_ms());
     rig.settle_with(&down, now_ms, |report, state| report.guard_result = guard::evaluate(report, state)).await;
@@ -117,7 +114,6 @@ async fn a_suspect_round_is_doubtful_for_the_network_the_node_and_its_badge() {
 #[tokio::test]
 async fn maintenance_is_named_and_lowers_neither_health_nor_uptime() {
     let mut rig = Rig::new().await.with_followers(4).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     let start_ms = rig.group.now_ms() + 60_000;
     let window = json!({ "sequence": 1, "start_ms": start_ms, "duration_ms": 600_000 });
@@ -141,7 +137,6 @@ async fn maintenance_is_named_and_lowers_neither_health_nor_uptime() {
 #[tokio::test]
 async fn a_node_that_stays_away_after_its_ban_is_absent_everywhere() {
     let mut rig = Rig::new().await.with_followers(3).await;
-    rig.raise_level().await;
     rig.settle(&[]).await;
     rig.decide(Operation::Ban { node: key(1).id(), rounds: 2 }).await;
     assert_eq!(rig.read("/v1/nodes/follower-1").await["ban_ended"], false);
@@ -157,7 +152,6 @@ async fn a_node_that_stays_away_after_its_ban_is_absent_everywhere() {
 #[tokio::test]
 async fn a_badge_follows_its_node_and_can_be_cached() {
     let mut rig = Rig::new().await.with_followers(3).await;
-    rig.raise_level().await;
     let path = format!("/v1/nodes/{}/badge.svg", id(1));
     rig.settle(&[]).await;
     let first = rig.get(&path).await;

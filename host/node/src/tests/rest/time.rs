@@ -9,8 +9,6 @@ async fn an_operator_rewinds_the_time_and_entries_of_accounts_get_true_dates() {
     let mut rig = Rig::new().await.with_followers(1).await;
     let (rewind, true_ms) = ("/v1/cluster/time/rewind", rig.group.now_ms());
     let body = json!({ "time_ms": true_ms, "reason": "the clock was wrong" });
-    assert_eq!(rig.operate("POST", rewind, &body).await.code(), "unsupported");
-    rig.raise_level().await;
     assert_eq!(rig.operate("POST", rewind, &body).await.code(), "malformed", "the time is right");
     rig.settle(&[]).await;
     let wrong_ms = true_ms + 40 * DAY_MS;

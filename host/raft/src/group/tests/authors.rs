@@ -2,7 +2,7 @@
 
 use kernel::base::cbor::Codec as _;
 use kernel::operator::names::OperatorRole;
-use kernel::{AuthMethod, Author, ClusterEvent, Command, Digest, FeatureLevel, NodeId, Operate, Operation, RaiseLevel};
+use kernel::{AuthMethod, Author, ClusterEvent, Command, Digest, NodeId, Operate, Operation};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::Instant;
 use wire::raft::{ChangeRequest, MembershipChange};
@@ -20,11 +20,6 @@ fn token(name: &str) -> Digest {
     Digest::of(name.as_bytes())
 }
 
-async fn raise_level(leader: &Group) {
-    let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: 1 };
-    in_time(leader.propose(Command::RaiseLevel(raise))).await.unwrap().unwrap();
-}
-
 /// The operator and the super of the next line of the change log.
 async fn next_author(events: &mut Receiver<Arc<ClusterEvent>>) -> (Option<String>, Option<NodeId>) {
     loop {
@@ -39,7 +34,6 @@ async fn no_super_can_name_another_as_the_origin_of_a_command() {
     let (_network, nodes) = group(3).await;
     let at = leader(&nodes).await;
     let (leader, other) = (&nodes[at].group, &nodes[(at + 1) % 3].group);
-    raise_level(leader).await;
     let mut events = leader.events();
     in_time(leader.propose(add_operator("a", OperatorRole::Auditor))).await.unwrap().unwrap();
     assert_eq!(next_author(&mut events).await, (None, Some(leader.inner.key)));
@@ -59,7 +53,6 @@ async fn a_change_of_the_group_needs_an_admin_and_names_its_author() {
     let (_network, nodes) = group(3).await;
     let at = leader(&nodes).await;
     let [leader, asking, removed] = [0, 1, 2].map(|offset| &nodes[(at + offset) % 3].group);
-    raise_level(leader).await;
     for (name, role) in [("ada", OperatorRole::Admin), ("bob", OperatorRole::Operator)] {
         in_time(leader.propose(add_operator(name, role))).await.unwrap().unwrap();
     }

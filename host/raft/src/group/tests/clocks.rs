@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kernel::{Command, FeatureLevel, RaiseLevel};
 use tokio::time::Instant;
 
 use super::*;
@@ -39,8 +38,6 @@ async fn the_time_follows_the_majority_and_not_the_leader() {
         }
         nodes.push(node);
     }
-    let raise = RaiseLevel { level: FeatureLevel::FIVE, now_ms: 0 };
-    in_time(nodes[0].group.propose(Command::RaiseLevel(raise))).await.unwrap().unwrap();
     for (ahead, expected) in [([9, 0, 0], 0), ([9, 2, 2], 2), ([9, 1, 1], 1)] {
         set(ahead);
         // The clock is paused, so this passes at once.

@@ -175,7 +175,7 @@ async fn the_cluster_time_is_current_after_a_crash_and_a_long_downtime() {
     let setup = SuperSetup::new(0);
     for (day, now_ms) in [(0, 1_700_000_000_000), (1, 1_700_086_400_000)] {
         let options = group_options(&setup, rig::connector(&Arc::default(), &setup), true);
-        let group = Group::open_with_clock(options, Arc::new(StoppedClock(now_ms))).await.unwrap();
+        let group = rig::open_group(options, Arc::new(StoppedClock(now_ms))).await;
         assert_eq!(group.now_ms(), now_ms);
         // These commands are in the log, but in no checkpoint.
         for number in 0..3 {

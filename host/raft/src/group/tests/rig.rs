@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kernel::{ClusterId, Command, CreateCluster, NodeId, Settings, Super, testing};
+use kernel::{ClusterId, Command, CreateCluster, FeatureLevel, NodeId, Settings, Super, testing};
 use store::{Disk, Replica, SpoolLocation, Store};
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex,
@@ -254,6 +254,16 @@ pub(crate) fn group_options(
     }
 }
 
+/// Opens a replica. A cluster that it creates starts at the newest feature level.
+pub(crate) async fn open_group(options: GroupOptions, clock: Arc<dyn crate::WallClock>) -> Group {
+    let is_empty = !options.store.load().unwrap().is_created();
+    let group = in_time(Group::open_with_clock(options, clock)).await.unwrap();
+    if is_empty && group.leadership().borrow().ready {
+        in_time(group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms()))).await.unwrap().unwrap();
+    }
+    group
+}
+
 /// A running super.
 pub(crate) struct Node {
     pub setup: SuperSetup,
@@ -285,7 +295,7 @@ impl Node {
     ) -> Self {
         let mut options = group_options(setup, connector(network, setup), may_create_cluster);
         change(&mut options);
-        let group = in_time(Group::open_with_clock(options, clock)).await.unwrap();
+        let group = open_group(options, clock).await;
         let (listener, pipes) = mpsc::channel(64);
         network.listeners.lock().unwrap().insert(setup.address(), (setup.key(), listener));
         let incoming = ReceiverStream::new(pipes);

@@ -58,7 +58,7 @@ async fn start(folder: &Path, n: u8, may_create_cluster: bool, listener: TcpList
     let mut options = group_options(&setup, Arc::new(TcpConnector(setup.key())), may_create_cluster);
     options.blocking = BlockingMode::OnThreads;
     options.spool_location = SpoolLocation::folder(folder);
-    let group = in_time(Group::open(options)).await.unwrap();
+    let group = rig::open_group(options, Arc::new(crate::time::SystemClock)).await;
     let cut = CancellationToken::new();
     let cutting = cut.clone();
     let (pipe_sender, pipes) = mpsc::channel(64);

@@ -9,7 +9,8 @@ use crate::tests::player::Player;
 /// A settlement of three supers with checks. Two of them ping each member. `changes` members have left the queue
 /// after the base, and as many have entered it.
 fn settlement(members: usize, changes: usize) -> Settle {
-    let (draw, mut settle) = (&mut Draw::new(3), Player::new(1).settlement());
+    // Partial reports contain their level, and the fixed encoding must not change with each release.
+    let (draw, mut settle) = (&mut Draw::new(3), Player::at_level(kernel::FeatureLevel(0), 1).settlement());
     let mut positions: Vec<_> = (0..members).map(Some).collect();
     for _ in 0..changes {
         positions.remove(draw.below(members as u64) as usize);

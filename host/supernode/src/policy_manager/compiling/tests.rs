@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use config::Config;
-use kernel::{Settings, testing};
+use kernel::{FeatureLevel, Settings, testing};
 use net::keys::NodeKey;
 use net::tasks::Tasks;
 use policy::Engine;
@@ -21,6 +21,7 @@ async fn start_super(disk: &Disks) -> (Tasks, Group, PolicyManager) {
     let create_cluster = testing::creation(node, Settings::default(), 0);
     let store = Arc::new(disk.open(1 << 20).unwrap());
     let (group, _) = group::open_single(disk, store, create_cluster, Arc::default(), &tasks).await.unwrap();
+    group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms())).await.unwrap().unwrap();
     let policies = PolicyManager::new(group.clone(), node, Engine::new().unwrap());
     (tasks, group, policies)
 }

@@ -40,12 +40,17 @@ async fn rig() -> (Rig, Supernode) {
 }
 
 async fn rig_with_rounds(interval_ms: u64) -> (Rig, Supernode) {
+    rig_at_level(FeatureLevel::NEWEST, interval_ms).await
+}
+
+async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode) {
     let key = Arc::new(NodeKey::from_seed(&[1; 32]));
     let (tasks, metrics) = (Tasks::new(), Arc::new(SuperMetrics::new()));
     let create_cluster = testing::creation(key.id(), Settings { interval_ms, ..Settings::default() }, 0);
     let disks = Disks::memory();
     let store = Arc::new(disks.open(1 << 20).unwrap());
     let (group, _) = group::open_single(&disks, store, create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
+    group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
     let (mailbox_sender, mailbox) = mpsc::channel(4 * MAX_MESSAGES_PER_TICK);
     let (other_supers, super_messages) = mpsc::channel(1);
     let (policies, streams) =
@@ -121,11 +126,11 @@ impl Rig {
     async fn run(&self, supernode: Supernode) {
         self.tasks.spawn("loop", supernode.run());
         let settled = timeout(HANG_TIMEOUT, async {
-            // The command that raises the feature level follows the settlement.
+            // At an earlier feature level, the command that raises it follows the settlement.
             let is_done = || {
                 let (level, index) = self.group.read(|state| (state.meta.level, state.meta.applied));
-                let applied = self.group.applied().borrow().index;
-                level == FeatureLevel::NEWEST && applied == index
+                let applied = *self.group.applied().borrow();
+                level == FeatureLevel::NEWEST && applied.index == index && applied.settled > RoundId(0)
             };
             while !is_done() {
                 // A message from an unknown stream wakes the loop up, so that it checks the round again.
@@ -236,7 +241,6 @@ async fn a_goodbye_is_answered_and_its_retry_does_not_join_again() {
 #[tokio::test]
 async fn a_node_that_a_lagging_super_does_not_know_yet_is_not_refused() {
     let (rig, mut supernode) = rig().await;
-    rig.propose(testing::raise_level(FeatureLevel::NEWEST, rig.group.now_ms())).await;
     let close = SettingChange { key: "cluster.admission".into(), value: "invited".into() };
     rig.operate(Operation::ChangeSettings(vec![close])).await;
     let Client { mut attach, welcome, from: _open } = hello(1);
@@ -289,7 +293,7 @@ async fn a_full_mailbox_does_not_starve_results() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises() {
-    let (rig, mut supernode) = rig().await;
+    let (rig, mut supernode) = rig_at_level(FeatureLevel::FOUR, 3_600_000).await;
     let service = Service::new(8080, "/debian", "").unwrap();
     let join = Join { service: Some(service.clone()), ..testing::join(FOLLOWER, "f", rig.group.now_ms()) };
     rig.propose(Command::Join(join)).await;

@@ -9,9 +9,12 @@ const ETHEREUM: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 /// Members with 20 points each, and with these addresses unless they are empty. A round takes an hour. The table of members
 /// has four rows for each `guardrails.rows_factor`.
 fn network(rows_factor: u64, members: &[(&str, &str)]) -> World {
+    network_at(FeatureLevel::NEWEST, rows_factor, members)
+}
+
+fn network_at(level: FeatureLevel, rows_factor: u64, members: &[(&str, &str)]) -> World {
     let settings = Settings { interval_ms: 3_600_000, forget_days: 1, members: 4, rows_factor, ..Settings::default() };
-    let mut world = World::create(settings, &["flat"]);
-    world.raise_level(FeatureLevel::SIX);
+    let mut world = World::at_level(level, settings, &["flat"]);
     for (name, address) in members {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
         if !address.is_empty() {
@@ -126,9 +129,19 @@ fn a_close_is_refused_if_more_than_rounds_happened_since_its_preview() {
 }
 
 #[test]
+fn at_level_6_any_compensation_outdates_a_preview_with_a_cut_off() {
+    let mut world = network_at(FeatureLevel::SIX, 9, &[("A", "a"), ("B", "")]);
+    let limits = world.state.members.values().map(|member| (member.profile.number, member.hot.earned));
+    let until = Some(CutOff::new(world.now_ms, 0, limits));
+    let request = previewed(&world.state, PayoutRequest { until, ..PayoutRequest::new("may", 0) });
+    assert_eq!(paid(&close_with(&mut world.clone(), request.clone()).1), [("a", 20)]);
+    compensate(&mut world, "B", 100);
+    assert_eq!(refusal(&mut world, request), PayoutError::Changed);
+}
+
+#[test]
 fn with_a_cut_off_a_close_is_refused_only_if_its_rows_differ_from_the_preview() {
     let mut world = network(9, &[("A", "a"), ("B", "b")]);
-    world.raise_level(FeatureLevel::NEWEST);
     compensate(&mut world, "A", 100);
     let limits = world.state.members.values().map(|member| (member.profile.number, member.hot.earned));
     let until = Some(CutOff::new(world.now_ms, 0, limits));

@@ -45,7 +45,6 @@ impl Year {
         let settings = Settings { interval_ms: HOUR_MS, forget_days: 1, ..Settings::default() };
         let mut world = World::create(settings, &["flat:13"]);
         world.checks_proofs = true;
-        world.raise_level(FeatureLevel::NEWEST);
         let (accounts, holders, cases, prices) = Default::default();
         let (random, start_ms) = (Random::new(seed), world.now_ms);
         let mut year = Self {

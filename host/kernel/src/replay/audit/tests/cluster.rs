@@ -36,10 +36,14 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Two supers, four members and four validators after two rounds. Every second round gets a statement.
     pub(super) fn at_level(level: FeatureLevel) -> Self {
-        Self::with_settings(level, Settings::default())
+        Self::create(level, Settings::default())
     }
 
-    pub(super) fn with_settings(level: FeatureLevel, settings: Settings) -> Self {
+    pub(super) fn with_settings(settings: Settings) -> Self {
+        Self::create(FeatureLevel::NEWEST, settings)
+    }
+
+    fn create(level: FeatureLevel, settings: Settings) -> Self {
         let mut cluster = Self::default();
         let settings = Settings { statement_rounds: 2, ..settings };
         cluster.accept(testing::create(testing::creation(row(0).holder.node, settings, 0)));

@@ -52,7 +52,7 @@ impl Cluster {
     /// after its first rounds, and `dead` never passes. Also returns the position of the first sync in the log.
     fn with_list() -> (Self, usize) {
         let settings = Settings { checks_mode: CheckMode::Observe as u64, ..Settings::default() };
-        let mut cluster = Self::with_settings(FeatureLevel::NEWEST, settings);
+        let mut cluster = Self::with_settings(settings);
         for command in PolicyUpload::native("check").installation(&[0, 1], 0) {
             cluster.accept(command);
         }
