@@ -57,6 +57,16 @@ typedef struct {
     const int64_t *values;
 } pw_column;
 
+// Names of extra columns about the members. Read the k-th requested one as `round->extra[k].values[row->index]`.
+#define PW_LISTED "member.listed"           // 1 for a member from a list, which has no follower
+#define PW_RESPONSE_US "member.response-us" // the round trip, or the duration of a listed member's check; 0 = none
+#define PW_OWNER "member.owner"             // the same number for members with the same owner key; 0 = none
+#define PW_AWAY_MS "member.away-ms"         // the time for which it was switched off since it first joined
+// 1 if the label has one of the values, such as "NZ,AU". With several lists between semicolons, bit N answers list N.
+#define PW_HAS_LABEL(key, values) pw_text("label.%s=%s", key, values)
+// The same number for members with the same value of the label; 0 = none.
+#define PW_SAME_LABEL(key) pw_text("label.%s", key)
+
 // The current round.
 typedef struct {
     uint64_t number;      // rises by one with each settled round

@@ -25,6 +25,21 @@ export const Fact: Readonly<{
 }>;
 /** Bits of `row.flags`. */
 export const Flag: Readonly<{ MAINTENANCE: 1; NEWER_VERSION: 2; ASKED_TO_RETURN: 4 }>;
+/** Names of extra columns about the members. Read the k-th requested one as `round.extra[k].values[row.index]`. */
+export const Extra: Readonly<{
+  /** 1 for a member from a list, which has no follower. */
+  LISTED: 'member.listed';
+  /** The round trip of a follower, or the duration of a listed member's passed check; 0 = none. */
+  RESPONSE_US: 'member.response-us';
+  /** The same number for members with the same owner key; 0 = none. */
+  OWNER: 'member.owner';
+  /** The time for which the member was switched off since it first joined. */
+  AWAY_MS: 'member.away-ms';
+  /** 1 if the label has one of the values, such as `NZ,AU`. With several lists between semicolons, bit N answers list N. */
+  hasLabel(key: string, values: string): string;
+  /** The same number for members with the same value of the label; 0 = none. */
+  sameLabel(key: string): string;
+}>;
 export const Transport: Readonly<{ HTTP: 0; HTTPS: 1; TCP: 2; TLS: 3; UDP: 4 }>;
 export const Outcome: Readonly<{ FAILED: 0; PASSED: 1; UNKNOWN: 2 }>;
 /** The most that the host reads of a reply, bytes. */

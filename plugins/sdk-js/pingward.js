@@ -64,6 +64,16 @@ export const Flag = Object.freeze({
   ASKED_TO_RETURN: 4,
 });
 
+/** Names of extra columns about the members, for `about.column`. pingward.d.ts describes them. */
+export const Extra = Object.freeze({
+  LISTED: 'member.listed',
+  RESPONSE_US: 'member.response-us',
+  OWNER: 'member.owner',
+  AWAY_MS: 'member.away-ms',
+  hasLabel: (key, values) => `label.${key}=${values}`,
+  sameLabel: (key) => `label.${key}`,
+});
+
 /** How the host carries a check. */
 export const Transport = Object.freeze({ HTTP: 0, HTTPS: 1, TCP: 2, TLS: 3, UDP: 4 });
 

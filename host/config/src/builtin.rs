@@ -56,13 +56,14 @@ macro_rules! builtin {
 }
 
 /// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
-pub static ALL: [Builtin; 20] = [
+pub static ALL: [Builtin; 21] = [
     REWARD,
     builtin!(Reward, "reward-table"),
     builtin!(Reward, "tor-flags"),
     builtin!(Reward, "solana-tvc"),
     builtin!(Reward, "ripe-atlas"),
     builtin!(Reward, "network-share"),
+    builtin!(Reward, "owner-cap"),
     builtin!(Reward, "rpc-lag"),
     BAN,
     builtin!(Ban, "ban-uptime"),

@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::service::ServiceData;
 use crate::members::admission::AdmissionError;
+use crate::members::away::TimeAway;
 use crate::members::facts::LastSeen;
 use crate::members::labels::Labels;
 use crate::members::list::ListEntry;
@@ -25,6 +26,7 @@ use crate::{
 
 mod absence;
 pub mod admission;
+pub mod away;
 pub mod facts;
 pub mod goodbye;
 pub mod join;
@@ -288,6 +290,11 @@ pub struct Hot {
     /// passed at feature level 7, or all of them were removed.
     #[cbor(n(25), default, skip_if = "is_zero")]
     pub passed_by: u8,
+    /// Whether its suspension is a policy's [ban](crate::settlement::ban), which lasts through the round `until`.
+    #[cbor(n(26), default, skip_if = "core::ops::Not::not")]
+    pub serves_ban: bool,
+    #[cbor(n(27), default, skip_if = "TimeAway::is_none")]
+    pub away: TimeAway,
 }
 
 const fn is_zero(seats: &u8) -> bool {

@@ -414,7 +414,10 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     }
     if let Some(name) = description.extra.iter().find(|name| !is_extra(name)) {
         let known: Vec<&str> = EXTRA.iter().map(|(name, _)| *name).collect();
-        let known = format!("this release has {} (N is a seat, 0 to 7)", known.join(", "));
+        let known = format!(
+            "this release has {} (N is a seat, 0 to 7; KEY has a-z, 0-9 and _; VALUES is up to 32 lists, such as NZ,AU;DE)",
+            known.join(", ")
+        );
         finding(format!("it requests the unknown extra column `{}`", plain::shortened(name, 80)), &known);
     }
     if findings.is_empty() { Ok(()) } else { Err(Findings(findings)) }

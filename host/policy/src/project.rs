@@ -43,6 +43,7 @@ const SDK_FILES: [(&str, &str); 21] = files![
     "plugins/sdk/src/config.rs",
     "plugins/sdk/src/decision.rs",
     "plugins/sdk/src/export.rs",
+    "plugins/sdk/src/extra.rs",
     "plugins/sdk/src/fixed.rs",
     "plugins/sdk/src/heap.rs",
     "plugins/sdk/src/json.rs",

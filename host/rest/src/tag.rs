@@ -21,9 +21,10 @@ use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 use crate::layers::omitted_body;
 
 /// Routes whose changes support `If-Match`.
-const IF_MATCH_ROUTES: [&str; 11] = [
+const IF_MATCH_ROUTES: [&str; 12] = [
     "/v1/settings",
     "/v1/nodes/{node}/class",
+    "/v1/nodes/{node}/labels",
     "/v1/policies/{slot}/accept",
     "/v1/policies/{slot}/activate",
     "/v1/policies/{slot}/rollback",

@@ -40,6 +40,7 @@ use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use kernel::{Digest, NodeId, RoundId, Standing, State};
 use rest::access::Caller;
 use store::{Store, StoreError};
+pub(crate) use stored::RoundKeys;
 pub use stored::StoredChecks;
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 use supernode::early_warnings::EarlyWarnings;
@@ -99,6 +100,8 @@ struct Background {
     exceptions: Vec<Exception>,
     /// The member's present standing.
     standing: Standing,
+    /// Whether that standing is a suspension in place of a ban.
+    serves_ban: bool,
     /// The member's bits of [`fact`] in the explained round.
     facts: u16,
     /// The result of each super's ping in that round.
@@ -182,6 +185,7 @@ pub fn explain(
     let background = cluster.read_state(|state| Background {
         exceptions: stored.exceptions.clone(),
         standing: member.hot.standing,
+        serves_ban: member.hot.serves_ban,
         facts: stored.grounds.as_ref().map_or(0, |grounds| grounds.facts),
         pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
         causes: stored.record.as_ref().map_or(0, |record| record.guard_result.causes),

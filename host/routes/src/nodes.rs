@@ -42,7 +42,7 @@ const MOVES_WITH_CAUSE: usize = 20;
 
 /// Returns the details of a node.
 ///
-/// The `ETag` covers only the node's class, which operators set.
+/// The `ETag` covers only the node's class and labels, which operators set.
 #[utoipa::path(get, path = "/v1/nodes/{node}", tag = "read", params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ReadQuery),
     responses((status = 200, body = NodeDetail), (status = 410, description = "key_replaced: `successor` is the new key")))]
 pub async fn node(
@@ -60,7 +60,7 @@ pub async fn node(
             Some(member) => {
                 let detail = NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state);
                 let ban_round = (detail.ban.is_some() && detail.cause.is_some()).then_some(member.hot.excluded_at);
-                Ok((ban_round, (state.class_tag(&node), detail)))
+                Ok((ban_round, (state.member_tag(&node), detail)))
             }
             None => other()
                 .map(|other| (None, (None, NodeDetail::of_other(&node, other, &observation, state))))

@@ -4,6 +4,7 @@ pub mod activation;
 pub mod approvals;
 pub mod shadow;
 pub mod stage;
+mod warnings;
 
 use api::problem::Problem;
 use api::view::PoliciesView;

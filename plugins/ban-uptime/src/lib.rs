@@ -3,6 +3,7 @@
 //! Config: `window` (`1d`), `warn_below` (`90%`), `ban_below` (`80%`), `ban_for` (`1h`).
 //!
 //! - An unknown presence, a suspect round or a miss during declared maintenance changes nothing.
+//! - The time for which a member was switched off counts as downtime when it is back.
 //! - Downtime is compared with the whole window, also for a new member. So a member is banned only when a perfect rest
 //!   of its first window could no longer save it.
 //! - The host clears the memory after a ban, and when `window` changes.
@@ -15,15 +16,17 @@ mod window;
 use pingward_sdk::check::Limit;
 use pingward_sdk::{
     About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Reasons, Round, Row, Standing, Verdict,
+    extra,
 };
 
 use crate::share::{PERCENT, Share};
+use crate::window::{MIN_ROUNDS, Period};
 
 const SECOND_US: i64 = 1_000_000;
 const HOUR_US: i64 = 3_600 * SECOND_US;
 const DAY_US: i64 = 24 * HOUR_US;
-/// A member is judged from this counted round on, however long rounds are.
-const MIN_ROUNDS: u32 = 10;
+/// The memory begins with the time away that is counted already, and the window follows.
+const AWAY_BYTES: usize = 8;
 /// The window forgives its oldest part early, so a dead member might never fall below a lower limit.
 const MIN_LIMIT: Share = Share(3 * PERCENT);
 
@@ -59,7 +62,7 @@ impl Uptime {
         self.window.us.unsigned_abs() / 1_000
     }
 
-    fn judge_one(&self, round: &Round, row: &Row, block: &mut [u8]) -> Verdict {
+    fn judge_one(&self, round: &Round, row: &Row, away_ms: u64, block: &mut [u8]) -> Verdict {
         let is_down = match row.presence {
             Presence::Unknown => return Verdict::stay(row).because(UNKNOWN),
             Presence::Down | Presence::Up if round.suspect => return Verdict::stay(row).because(UNKNOWN),
@@ -68,7 +71,11 @@ impl Uptime {
             Presence::Up => false,
         };
         let (window_ms, round_ms) = (self.window_ms(), round.interval_ms.max(1));
-        let totals = window::record(block, window_ms, round_ms, is_down, MIN_ROUNDS);
+        let Some((counted_away, block)) = block.split_first_chunk_mut() else { return Verdict::stay(row) };
+        if let off_ms @ 1.. = take_new_time(counted_away, away_ms) {
+            window::record(block, window_ms, Period { ms: off_ms, rounds: off_ms / round_ms, is_down: true });
+        }
+        let totals = window::record(block, window_ms, Period { ms: round_ms, rounds: 1, is_down });
         let strikes = u16::try_from(totals.down_ms.div_ceil(round_ms)).unwrap_or(u16::MAX);
         if totals.rounds < MIN_ROUNDS {
             return Verdict::new(Standing::Good).strikes(strikes).because(is_down.then_some(TOO_NEW));
@@ -111,6 +118,14 @@ impl Uptime {
     }
 }
 
+/// The time away since the last call. Empty memory is a fresh start, so the time before it does not count; a stored value
+/// is one higher to differ from that.
+fn take_new_time(counted: &mut [u8; AWAY_BYTES], away_ms: u64) -> u64 {
+    let before_ms = u64::from_le_bytes(*counted).checked_sub(1).unwrap_or(away_ms);
+    *counted = away_ms.saturating_add(1).to_le_bytes();
+    away_ms.saturating_sub(before_ms)
+}
+
 impl Policy for Uptime {
     fn configure(config: &mut Config) -> Result<Self, String> {
         let window = config.duration("window")?.unwrap_or(Limit { us: DAY_US });
@@ -151,14 +166,18 @@ impl Policy for Uptime {
     fn about(&self) -> About {
         // The parts of another window have another length, so they must not be taken over.
         About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"))
-            .memory(window::BYTES, &format!("ban-uptime/1/{}ms", self.window_ms()))
+            .extra(extra::AWAY_MS)
+            .memory(AWAY_BYTES as u32 + window::BYTES, &format!("ban-uptime/2/{}ms", self.window_ms()))
             .reasons(self.reasons())
     }
 }
 
 impl BanPolicy for Uptime {
     fn judge(&self, round: &Round, members: &Members<'_>, memory: &mut Memory) -> Result<Judgement, String> {
-        Ok(Judgement::each_with(members, memory, |row, block| self.judge_one(round, &row, block)))
+        let away_ms = members.column(extra::AWAY_MS)?;
+        Ok(Judgement::each_with(members, memory, |row, block| {
+            self.judge_one(round, &row, away_ms.of(&row).unsigned_abs(), block)
+        }))
     }
 }
 

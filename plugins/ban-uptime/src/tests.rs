@@ -33,6 +33,18 @@ fn the_limits_are_times_at_any_length_of_a_round() {
 }
 
 #[test]
+fn time_away_counts_once_and_only_since_the_last_fresh_start() {
+    let mut cluster = member(HOUR_MS);
+    let mut back_after = |total_hours: i64, seen| {
+        cluster.set_column(extra::AWAY_MS, &[total_hours * HOUR_MS as i64]);
+        (run(&mut cluster, "{}", seen), cluster.members.strikes[0])
+    };
+    assert_eq!(back_after(100, "++++++++++"), (Standing::Good, 0));
+    assert_eq!(back_after(103, "?++"), (Standing::Warned, 3));
+    assert_eq!(back_after(105, "+"), (Standing::Banned, 5));
+}
+
+#[test]
 fn downtime_leaves_the_window() {
     let mut cluster = member(HOUR_MS);
     assert_eq!(run(&mut cluster, "{}", &format!("---{}", "+".repeat(21))), Standing::Warned);
@@ -46,7 +58,8 @@ fn the_stored_downtime_is_never_above_the_real_one() {
         let (mut block, mut history) = ([0; window::BYTES as usize], Vec::new());
         for round in 0..2_000_u32 {
             history.push(round.wrapping_mul(2_654_435_761) >> 29 < 3);
-            let stored = window::record(&mut block, window_ms, round_ms, history[round as usize], 10).down_ms;
+            let period = Period { ms: round_ms, rounds: 1, is_down: history[round as usize] };
+            let stored = window::record(&mut block, window_ms, period).down_ms;
             let in_window = |(age, _): (u64, _)| window_ms.saturating_sub(age * round_ms).min(round_ms);
             let real: u64 = (0..).zip(history.iter().rev()).filter(|(_, is_down)| **is_down).map(in_window).sum();
             assert!(stored <= real && real - stored <= window_ms / 48 + 48, "{window_ms} {round}: {stored} {real}");

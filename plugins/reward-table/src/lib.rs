@@ -5,6 +5,7 @@
 //! - Only members that are up and not suspended are paid.
 //! - The policy has no memory, so unknown presences and suspect rounds need no special handling.
 
+mod labels;
 mod parse;
 mod rule;
 #[cfg(test)]
@@ -12,10 +13,10 @@ mod tests;
 
 use pingward_sdk::check::Outcome;
 use pingward_sdk::{
-    About, Config, Members, Memory, Pay, Policy, Presence, Reasons, RewardPolicy, Round, Settlement, Tariff,
+    About, Config, Members, Memory, Pay, Policy, Presence, Reasons, RewardPolicy, Round, Settlement, Tariff, extra,
 };
 
-use crate::rule::{Member, Rule};
+use crate::rule::{Condition, Member, Rule};
 
 /// The most bytes that the host accepts for the text of a reason.
 const REASON_BYTES: usize = 200;
@@ -39,6 +40,7 @@ impl Reasons for Why {
 #[derive(Clone, Debug)]
 pub struct Table {
     rules: Vec<Rule>,
+    labels: labels::Columns,
 }
 
 impl Table {
@@ -69,9 +71,7 @@ impl Table {
     fn reasons(&self) -> Vec<String> {
         let mut texts = FIXED_REASONS.map(String::from).to_vec();
         for (number, rule) in (1..).zip(&self.rules) {
-            let mut text = format!("rule {number} pays {rule}");
-            text.truncate(text.floor_char_boundary(REASON_BYTES));
-            texts.push(text);
+            texts.push(format!("rule {number} pays {rule}"));
         }
         // After a rule without conditions, no member is left without a match.
         if self.rules.iter().all(|rule| !rule.conditions.is_empty()) {
@@ -81,7 +81,14 @@ impl Table {
                 }
             }
         }
+        for text in &mut texts {
+            text.truncate(text.floor_char_boundary(REASON_BYTES));
+        }
         texts
+    }
+
+    fn uses_times(&self) -> bool {
+        self.rules.iter().flat_map(|rule| &rule.conditions).any(|condition| matches!(condition, Condition::MaxRtt(_)))
     }
 
     fn uses_checks(&self) -> bool {
@@ -91,13 +98,16 @@ impl Table {
 
 impl Policy for Table {
     fn configure(config: &mut Config) -> Result<Self, String> {
-        let rules = parse::rules(config)?;
+        let mut labels = labels::Columns::default();
+        let rules = parse::rules(config, &mut labels)?;
         rule::refuse_unreachable(&rules)?;
-        Ok(Self { rules })
+        Ok(Self { rules, labels })
     }
 
     fn about(&self) -> About {
         let about = About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION")).reasons(self.reasons());
+        let about = self.labels.names().fold(about, |about, name| about.extra(&name));
+        let about = if self.uses_times() { about.extra(extra::RESPONSE_US) } else { about };
         if self.uses_checks() { about.checks() } else { about }
     }
 }
@@ -105,13 +115,16 @@ impl Policy for Table {
 impl RewardPolicy for Table {
     fn settle(&self, round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
         let checks = if self.uses_checks() { Some(members.checks()?) } else { None };
+        let times = if self.uses_times() { Some(members.column(extra::RESPONSE_US)?) } else { None };
+        let labels = self.labels.names().map(|name| members.column(&name)).collect::<Result<Vec<_>, _>>()?;
         let settlement = Settlement::each(members, |row| match row.presence {
             Presence::Down => Pay::NOTHING.because(DOWN),
             Presence::Unknown => Pay::NOTHING.because(UNKNOWN),
             Presence::Up if !row.standing.is_paid() => Pay::NOTHING.because(SUSPENDED),
             Presence::Up => self.pay(&Member {
                 class: Some(row.class),
-                rtt_us: (row.rtt_us > 0).then_some(row.rtt_us.into()),
+                labels: std::array::from_fn(|at| labels.get(at).map_or(0, |column| column.of(&row) as u32)),
+                rtt_us: times.map(|times| times.of(&row)).filter(|us| *us > 0),
                 standing: row.standing,
                 age_us: u64::from(row.age).saturating_mul(round.interval_ms).saturating_mul(1_000),
                 // The value of a failed check can be anything, such as a status.

@@ -4,6 +4,7 @@ use pingward_sdk::check::{Limit, excerpt};
 use pingward_sdk::config::Value;
 use pingward_sdk::{Config, Standing};
 
+use crate::labels::Columns;
 use crate::rule::{Condition, PAID, Rule};
 
 /// Keeps the fuel for each member, and the number of reasons, within the host's limits.
@@ -11,9 +12,9 @@ const MAX_RULES: usize = 32;
 /// The default of the cluster setting `guardrails.points_member`, which a policy cannot read.
 const GUARDRAIL: u64 = 1_000;
 const DEFAULT_POINTS: u64 = 10;
-const KEYS: [&str; 7] = ["class", "max_rtt", "standing", "min_age", "min_value", "max_value", "points"];
+const KEYS: [&str; 8] = ["class", "labels", "max_rtt", "standing", "min_age", "min_value", "max_value", "points"];
 
-pub(crate) fn rules(config: &mut Config) -> Result<Vec<Rule>, String> {
+pub(crate) fn rules(config: &mut Config, labels: &mut Columns) -> Result<Vec<Rule>, String> {
     let rules = config.take("rules");
     let max_points = config.integer("max_points", GUARDRAIL, 1..=1_000_000_000)?;
     let rules = match rules {
@@ -24,13 +25,15 @@ pub(crate) fn rules(config: &mut Config) -> Result<Vec<Rule>, String> {
         }
     };
     let numbered = (1..).zip(&rules);
-    numbered.map(|(number, value)| rule(value, max_points).map_err(|why| format!("rule {number}: {why}"))).collect()
+    numbered
+        .map(|(number, value)| rule(value, max_points, labels).map_err(|why| format!("rule {number}: {why}")))
+        .collect()
 }
 
 /// Supers round shorter round trips up to this.
 const MIN_RTT_US: i64 = 64;
 
-fn rule(value: &Value, max_points: u64) -> Result<Rule, String> {
+fn rule(value: &Value, max_points: u64, labels: &mut Columns) -> Result<Rule, String> {
     let Value::Object(entries) = value else { return Err("a rule must be a table, such as {\"points\":10}".into()) };
     if let Some((unknown, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str())) {
         return Err(format!("unknown key `{}`; {}", excerpt(unknown), hint(unknown)));
@@ -40,6 +43,9 @@ fn rule(value: &Value, max_points: u64) -> Result<Rule, String> {
     if let Some(value) = get("class") {
         let class = integer(value).and_then(|class| u32::try_from(class).ok());
         conditions.push(Condition::Class(class.ok_or("`class` must be a whole number from 0 to 4294967295")?));
+    }
+    if let Some(value) = get("labels") {
+        conditions.extend(labels.read(value)?.into_iter().map(Condition::Label));
     }
     if let Some(value) = get("max_rtt") {
         let limit = duration("max_rtt", value, "50ms")?;

@@ -5,6 +5,8 @@ use std::fmt;
 use pingward_sdk::Standing;
 use pingward_sdk::check::Limit;
 
+use crate::labels::{Bits, HasLabel};
+
 /// The standings that are paid, with their names in a config.
 pub(crate) const PAID: [(&str, Standing); 3] =
     [("good", Standing::Good), ("warned", Standing::Warned), ("probation", Standing::Probation)];
@@ -14,6 +16,8 @@ pub(crate) const PAID: [(&str, Standing); 3] =
 pub(crate) struct Member {
     /// `None` stands for a class that no rule names.
     pub class: Option<u32>,
+    pub labels: Bits,
+    /// For a listed member, the duration of its check.
     pub rtt_us: Option<i64>,
     pub standing: Standing,
     pub age_us: u64,
@@ -24,6 +28,7 @@ pub(crate) struct Member {
 #[derive(Clone, Debug)]
 pub(crate) enum Condition {
     Class(u32),
+    Label(HasLabel),
     MaxRtt(Limit),
     Standing(Vec<Standing>),
     MinAge(Limit),
@@ -35,6 +40,7 @@ impl Condition {
     pub(crate) fn holds(&self, member: &Member) -> bool {
         match self {
             Self::Class(class) => member.class == Some(*class),
+            Self::Label(label) => label.holds(&member.labels),
             Self::MaxRtt(limit) => member.rtt_us.is_some_and(|rtt_us| rtt_us <= limit.us),
             Self::Standing(standings) => standings.contains(&member.standing),
             Self::MinAge(limit) => member.age_us >= limit.us.unsigned_abs(),
@@ -47,6 +53,7 @@ impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Class(class) => write!(f, "class {class}"),
+            Self::Label(label) => label.fmt(f),
             Self::MaxRtt(limit) => write!(f, "an answer within {limit}"),
             Self::Standing(standings) => {
                 let named = PAID.iter().filter(|(_, standing)| standings.contains(standing));
@@ -71,24 +78,44 @@ impl Rule {
         self.conditions.iter().all(|condition| condition.holds(member))
     }
 
+    fn labels(&self) -> impl Iterator<Item = &HasLabel> {
+        self.conditions.iter().filter_map(|one| if let Condition::Label(label) = one { Some(label) } else { None })
+    }
+
     /// The bounds for the value of a check, if the rule has any.
     pub(crate) fn values(&self) -> Option<(i64, i64)> {
         self.conditions.iter().find_map(|condition| match condition {
             Condition::Value(low, high) => Some((*low, *high)),
-            Condition::Class(_) | Condition::MaxRtt(_) | Condition::Standing(_) | Condition::MinAge(_) => None,
+            Condition::Class(_)
+            | Condition::Label(_)
+            | Condition::MaxRtt(_)
+            | Condition::Standing(_)
+            | Condition::MinAge(_) => None,
         })
     }
 
     /// Members that match this rule, and as few earlier ones as possible: they are as slow and as young as it allows.
     /// If earlier rules match all of these members, they match all members of this rule.
     fn borderline_members(&self, earlier: &[Self]) -> Vec<Member> {
-        let mut member = Member { class: None, rtt_us: None, standing: Standing::Good, age_us: 0, value: None };
+        let mut member = Member {
+            class: None,
+            labels: Bits::default(),
+            rtt_us: None,
+            standing: Standing::Good,
+            age_us: 0,
+            value: None,
+        };
         for condition in &self.conditions {
             match condition {
                 Condition::Class(class) => member.class = Some(*class),
                 Condition::MaxRtt(limit) => member.rtt_us = Some(limit.us),
                 Condition::MinAge(limit) => member.age_us = limit.us.unsigned_abs(),
                 Condition::Value(low, _) => member.value = Some(*low),
+                Condition::Label(own) => {
+                    for label in earlier.iter().chain([self]).flat_map(Self::labels) {
+                        label.set_if_implied_by(own, &mut member.labels);
+                    }
+                }
                 Condition::Standing(_) => {}
             }
         }
@@ -97,8 +124,17 @@ impl Rule {
         if member.value.is_some() {
             values.extend(earlier.iter().filter_map(Self::values).map(|(_, high)| high.checked_add(1)));
         }
-        let with_value = |value| PAID.map(|(_, standing)| Member { standing, value, ..member });
-        values.into_iter().flat_map(with_value).filter(|member| self.matches(member)).collect()
+        let mut members = Vec::new();
+        for value in values {
+            member.value = value;
+            for (_, standing) in PAID {
+                member.standing = standing;
+                if self.matches(&member) {
+                    members.push(member);
+                }
+            }
+        }
+        members
     }
 }
 

@@ -37,6 +37,7 @@ fn a_rule_behind_wider_rules_is_refused() {
         (r#"{"points":1},{"class":2,"points":2}"#, "rule 2 can never match, because rule 1 matches"),
         (r#"{"max_rtt":"1s","points":1},{"max_rtt":"1000ms","class":1,"points":2}"#, "rule 2 can never match"),
         (r#"{"max_rtt":"50us","points":1}"#, "rule 1: it can never match, because supers report no round trip"),
+        (r#"{"labels":{"a":"x,y"},"points":1},{"labels":{"a":"X","b":1},"points":2}"#, "rule 2 can never match"),
         (r#"{"min_age":"1d","points":1},{"min_age":"2d","points":2}"#, "rule 2 can never match"),
         (
             r#"{"standing":"good","points":1},{"standing":["warned","probation"],"points":2},{"points":3}"#,
@@ -54,6 +55,7 @@ fn a_rule_behind_wider_rules_is_refused() {
 #[test]
 fn a_rule_with_members_of_its_own_is_accepted() {
     for rules in [
+        r#"{"labels":{"a":"x"},"points":1},{"labels":{"a":"x,y"},"points":2},{"labels":{"b":"x"},"points":3}"#,
         r#"{"class":0,"points":1},{"points":2}"#,
         r#"{"max_rtt":"50ms","points":1},{"max_rtt":"51ms","points":2},{"points":0}"#,
         r#"{"min_age":"2d","points":1},{"min_age":"1d","points":2}"#,
@@ -70,7 +72,11 @@ fn a_bad_rule_is_refused_with_its_number() {
         ("", "`rules` must be a list of 1 to 32 rules"),
         ("7", "rule 1: a rule must be a table"),
         (r#"{"class":1,"points":1},{"max_rt":"1s"}"#, "rule 2: unknown key `max_rt`; did you mean `max_rtt`?"),
-        (r#"{"country":1}"#, "rule 1: unknown key `country`; a rule knows `class`, `max_rtt`"),
+        (r#"{"country":1}"#, "rule 1: unknown key `country`; a rule knows `class`, `labels`"),
+        (r#"{"labels":"NZ","points":1}"#, "rule 1: `labels` must be a table"),
+        (r#"{"labels":{"Country":"NZ"},"points":1}"#, "rule 1: the label `Country` must begin with a letter"),
+        (r#"{"labels":{"country":" ,"},"points":1}"#, "rule 1: the label `country` needs a text"),
+        (r#"{"labels":{"a":1,"b":1,"c":1,"d":1,"e":1,"f":1,"g":1,"h":1,"i":1}}"#, "rule 1: a table can read at most 8"),
         (r#"{"class":1}"#, "rule 1: `points` is missing"),
         (r#"{"max_rtt":50,"points":1}"#, "rule 1: `max_rtt` must be a duration such as \"50ms\""),
         (r#"{"standing":"suspended","points":1}"#, "rule 1: a suspended member is never paid"),

@@ -65,6 +65,7 @@ pub mod config;
 mod decision;
 #[doc(hidden)]
 pub mod export;
+pub mod extra;
 pub mod fixed;
 #[cfg(any(target_arch = "wasm32", test))]
 mod heap;

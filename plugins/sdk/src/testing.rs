@@ -25,7 +25,7 @@ use std::cell::RefCell;
 
 #[cfg(not(target_arch = "wasm32"))]
 pub use crate::check::trial::Trial;
-use crate::{BanPolicy, Policy, Presence, Reason, RewardPolicy, SigningPolicy, Standing, export, flag, types};
+use crate::{BanPolicy, Policy, Presence, Reason, RewardPolicy, SigningPolicy, Standing, export, extra, flag, types};
 
 thread_local! {
     pub(crate) static LOGGED: RefCell<Vec<(u8, String)>> = const { RefCell::new(Vec::new()) };
@@ -113,7 +113,7 @@ impl Cluster {
     /// The policy's error.
     pub fn judge<P: BanPolicy>(&mut self, config: &str, seen: &str) -> Result<(), String> {
         self.observe::<P>(config, seen)?;
-        let judged = export::judge::<P>(config, &self.round, &self.members, self.memory.clone())?;
+        let judged = export::judge::<P>(config, &self.round, &self.inputs::<P>(config)?, self.memory.clone())?;
         for (now, wanted) in self.members.standing.iter_mut().zip(judged.standing) {
             let stays = *now == Standing::Probation.code() && wanted <= Standing::Warned.code();
             *now = if stays { *now } else { wanted };
@@ -132,7 +132,7 @@ impl Cluster {
     /// The policy's error.
     pub fn settle<P: RewardPolicy>(&mut self, config: &str, seen: &str) -> Result<Vec<i64>, String> {
         self.observe::<P>(config, seen)?;
-        let settled = export::settle::<P>(config, &self.round, &self.members, self.memory.clone())?;
+        let settled = export::settle::<P>(config, &self.round, &self.inputs::<P>(config)?, self.memory.clone())?;
         for (earned, points) in self.members.earned.iter_mut().zip(&settled.points) {
             *earned = earned.saturating_add_signed(*points);
         }
@@ -140,6 +140,26 @@ impl Cluster {
         self.reasons = settled.reasons.into_iter().map(Reason::from_code).collect();
         self.next_round();
         Ok(settled.points)
+    }
+
+    /// Sets an [`extra`] column for the next rounds. Until then, the response times are the round trips, and the other
+    /// columns of that module are 0.
+    #[inline]
+    pub fn set_column(&mut self, name: &str, values: &[i64]) {
+        self.members.extra.retain(|column| column.name != name);
+        self.members.extra.push(types::Column { name: name.into(), values: values.into() });
+    }
+
+    fn inputs<P: Policy>(&self, config: &str) -> Result<types::Members, String> {
+        let mut members = self.members.clone();
+        for name in describe::<P>(config)?.extra {
+            let has_default = name.starts_with("member.") || name.starts_with("label.");
+            if has_default && members.extra.iter().all(|column| column.name != name) {
+                let value = |rtt_us: &u32| if name == extra::RESPONSE_US { i64::from(*rtt_us) } else { 0 };
+                members.extra.push(types::Column { values: members.rtt_us.iter().map(value).collect(), name });
+            }
+        }
+        Ok(members)
     }
 
     fn observe<P: Policy>(&mut self, config: &str, seen: &str) -> Result<(), String> {

@@ -142,7 +142,15 @@ impl BenchCluster {
 
     /// Observes, decides and applies the next round.
     pub(crate) fn settle(&mut self, policies: &DefaultPolicies) -> Result<()> {
-        let (report, partials) = self.observe()?;
+        let observed = self.observe()?;
+        self.settle_observed(observed, policies)
+    }
+
+    pub(crate) fn settle_observed(
+        &mut self,
+        (report, partials): (Report, Vec<SignedPartialReport>),
+        policies: &DefaultPolicies,
+    ) -> Result<()> {
         self.now_ms += self.state.meta.settings.interval_ms;
         let inputs = DecisionInputs::gather(&self.state, report, partials, self.now_ms);
         let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());

@@ -16,6 +16,8 @@ use crate::cluster::{BenchCluster, DefaultPolicies};
 use crate::figures::{Samples, print_head, print_target};
 use crate::native::ComparedPolicy;
 
+mod columns;
+
 /// Rounds before the measurement, so that caches are warm and files have reached their usual size.
 const WARM_UP: u32 = 5;
 
@@ -94,7 +96,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         "some members left the queue, so the figures are invalid"
     );
     ensure!(times.differences == 0, "{} results differ from those of the native builds", times.differences);
-    print(options, &times, &path, history)
+    let is_met = print(options, &times, &path, history)?;
+    Ok(columns::compare(&mut cluster, &policies, options.rounds)? && is_met)
 }
 
 /// Settles rounds, and stores them only as often as a super does. Returns the bytes written per round.

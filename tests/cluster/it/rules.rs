@@ -1,6 +1,6 @@
 //! Rules for pay and bans that need only a config file.
 
-use cluster::kit::{Site, run_err, run_ok, until, wait_for_standing, wait_until_paid};
+use cluster::kit::{Site, run, run_err, run_ok, until, wait_for_rounds, wait_for_standing, wait_until_paid};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -35,6 +35,34 @@ fn rules_are_configured_reloaded_and_explained() {
 
     wait_for_standing(&site.api, "victim", "banned");
     explained("victim", "the limit is 80 %");
+    explained("victim", "a policy measures over a window of its own");
+}
+
+#[test]
+fn pay_follows_a_label_and_time_switched_off_counts_against_the_uptime() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, RULES);
+    let _running = site.start();
+    let follower = Site::of_follower(folder.path(), "kiwi", &site);
+    let kiwi = follower.start();
+    wait_until_paid(&site.api, "kiwi");
+    let operate = |arguments: &[&str]| {
+        let done = run(folder.path(), &[arguments, &["--config", &site.config()]].concat());
+        let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+        assert!(done.status.success(), "{text}");
+        text
+    };
+    let table = r#"{"rules":[{"labels":{"country":"NZ"},"points":30}]}"#;
+    let staged = operate(&["policy", "stage", "reward", "--policy-config", table, "--activate"]);
+    assert!(staged.contains("would pay nobody"), "{staged}");
+    operate(&["nodes", "set", "kiwi", "--label", "country=AU,NZ"]);
+    until("the pay by label", || operate(&["explain", "kiwi"]).contains("got 30 points").then_some(()));
+
+    kiwi.stop();
+    wait_for_rounds(&site.api, 12);
+    let _kiwi = follower.start();
+    wait_for_standing(&site.api, "kiwi", "banned");
+    operate(&["audit"]);
 }
 
 #[test]

@@ -51,6 +51,14 @@ fn sdk_carries_every_field_of_a_check(folder: &Path, file: &str, source: &str) {
     run_ok(folder, &["policy", "test", "my-check/my-check.wasm"]);
 }
 
+/// Replaces the source of the reward policy with one that reads all columns about members, and runs its cases.
+fn sdk_carries_every_column(folder: &Path, file: &str, source: &str) {
+    fs::write(folder.join("my-reward-rule").join(file), source).unwrap();
+    fs::write(folder.join("my-reward-rule/cases.toml"), include_str!("languages/columns.toml")).unwrap();
+    run_ok(folder, &["policy", "build", "my-reward-rule"]);
+    run_ok(folder, &["policy", "test", "my-reward-rule/my-reward-rule.wasm"]);
+}
+
 #[test]
 fn check_in_rust_passes_its_cases() {
     let folder = tempfile::tempdir().unwrap();
@@ -79,6 +87,7 @@ fn project_in_c_passes_its_cases_and_builds_reproducibly() {
     let first = project_passes_its_cases(folder.path(), "c", &|_| {});
     assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
     sdk_carries_every_field_of_a_check(folder.path(), "rule.c", include_str!("languages/echo.c"));
+    sdk_carries_every_column(folder.path(), "rule.c", include_str!("languages/columns.c"));
 
     let rule = folder.path().join("my-ban-rule/rule.c");
     let text = fs::read_to_string(&rule).unwrap();
@@ -102,6 +111,7 @@ fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
     let built = project_passes_its_cases(folder.path(), "js", &prepare);
     assert!(built.iter().all(|component| component.len() < 2 << 20));
     sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
+    sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
 
     let rule = folder.path().join("my-ban-rule/rule.js");
     let text = fs::read_to_string(&rule).unwrap();

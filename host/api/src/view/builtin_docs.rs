@@ -119,7 +119,8 @@ static STANDARD: [Docs; 8] = [
                 ..key(
                     "rules",
                     r#"[{"points":10}]"#,
-                    "list of 1 to 32 rules. Each has `points`, and can ask for `class`, `max_rtt` (such as 50ms), \
+                    "list of 1 to 32 rules. Each has `points`, and can ask for `class`, `labels` (a table of keys \
+                     and values), `max_rtt` (such as 50ms), \
                      `standing` (good, warned or probation), `min_age` (such as 7d), and a check's \
                      `min_value` and `max_value`",
                 )

@@ -49,7 +49,7 @@ pub struct Explanation {
     /// Why the answers of the policies did not apply as they were: `suspension_held`, `ban_held`, `ban_deferred`,
     /// `earlier_ban` (a postponed ban replaced the verdict), `probation`, `goodbye`, `overridden` (by an operator),
     /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member),
-    /// `points_limited`, `suspect_round` or `outage` (not seen since an outage of the supers).
+    /// `points_limited`, `serving_ban`, `suspect_round` or `outage` (not seen since an outage of the supers).
     /// Rounds from before release 0.6.0 do not record them.
     #[serde(default)]
     #[schema(required = true)]

@@ -46,7 +46,8 @@ pub struct StagedView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
-    /// Faults that the policy had in a trial under the cluster's settings, each with its cure. It is staged anyway.
+    /// What to know before an activation, such as a fault in a trial, or that the policy would have paid nobody in the
+    /// last round. It is staged anyway.
     #[serde(default)]
     #[schema(required = true)]
     pub warnings: Vec<String>,

@@ -112,6 +112,12 @@
 //!   and approved ones may share an address. The state has the address at which a name passed, and the texts of the first page.
 //! - A request to close a payout stores its rows, and the close pays those. With a cut-off, a preview's digest is that of its rows.
 //! - The report of a restore is whole, and stays after its confirmation. See [`attachment`](crate::machine::attachment).
+//!
+//! From level 8 on:
+//!
+//! - Policies can request the members' labels, owners, response times and time [`away`](crate::members::away).
+//!   A member's tag covers its labels, and a sync logs each change of a label that a policy reads.
+//! - A policy's [`ban`](crate::settlement::ban) of a listed member has its length, and ends with a fresh start.
 
 use alloc::string::ToString;
 use core::fmt;

@@ -200,6 +200,9 @@ pub struct Meta {
     /// `None` while the first page has no text, as always below [`FeatureLevel::SEVEN`].
     #[n(51)]
     pub page: Option<Page>,
+    /// The clock that measures the members' time [`away`](crate::members::away), ms.
+    #[n(52)]
+    pub away_clock_ms: Option<u64>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.

@@ -175,7 +175,7 @@ impl State {
     /// Checks that the queue, the joins of this round and the table of members have capacity for one more member.
     /// `is_new`: whether it needs a new row in the table. `returns`: whether it returns after a restore, which does not
     /// count as a join.
-    fn check_queue_capacity(&self, is_new: bool, returns: bool) -> Result<(), Rejection> {
+    pub(super) fn check_queue_capacity(&self, is_new: bool, returns: bool) -> Result<(), Rejection> {
         let settings = &self.meta.settings;
         let returned = self.meta.restored.as_ref().map_or(0, |restored| restored.returned);
         let entering = u64::from(self.meta.joins).saturating_add(u64::from(returned));

@@ -1,8 +1,8 @@
 //! Labels: short pairs that describe a member, such as `country=DE`. They filter the pool and lists of nodes.
 //!
-//! Only `weight` has a meaning, for load balancers. No rule of a round reads a label.
+//! Load balancers read `weight`. Policies can read any label, so a change is guarded and recorded as that of a class is.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -14,6 +14,7 @@ use minicbor::{Decode, Encode};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
+use crate::policies::columns::Extra;
 use crate::{ChangeSubject, Effects, NodeId, Rejection, Reply, State};
 
 /// Most labels that a member gets from its list, and most that operators give it.
@@ -110,7 +111,7 @@ impl Labels {
         self.0.is_empty()
     }
 
-    fn get(&self, wanted: &str) -> Option<&str> {
+    pub fn get(&self, wanted: &str) -> Option<&str> {
         self.iter().find(|(key, _)| *key == wanted).map(|(_, value)| value)
     }
 
@@ -182,6 +183,11 @@ impl Member {
         of_list.into_iter().chain(&self.profile.labels).flat_map(Labels::iter).collect()
     }
 
+    /// Its labels with these keys.
+    pub(super) fn labels_among(&self, keys: &BTreeSet<String>) -> Labels {
+        Labels(keys.iter().filter_map(|key| Some((key.clone(), self.label(key)?.into()))).collect())
+    }
+
     pub fn label(&self, key: &str) -> Option<&str> {
         let own = self.profile.labels.as_ref().and_then(|labels| labels.get(key));
         own.or_else(|| self.list_entry()?.labels.get(key))
@@ -189,6 +195,12 @@ impl Member {
 }
 
 impl State {
+    /// The keys of the labels that an active, staged or previous policy reads.
+    pub(super) fn deciding_labels(&self) -> BTreeSet<String> {
+        let columns = self.policies.values().flat_map(|row| row.description.columns());
+        columns.filter_map(|column| if let Extra::Label(label) = column { Some(label.key) } else { None }).collect()
+    }
+
     /// Sets labels of a member. An empty value removes the label, so that the one of the member's list applies again.
     pub(crate) fn set_labels(
         &mut self,

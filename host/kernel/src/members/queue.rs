@@ -76,6 +76,7 @@ impl State {
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
         let mut disconnected = Vec::new();
         let mut forgotten = Vec::new();
+        let mut served_bans = Vec::new();
         for (node, member) in self.members.iter_mut() {
             // Members with points write more rows, so the rest of them waits for the next settlements.
             if rule.forgets(member, confirmed_ms)
@@ -83,6 +84,9 @@ impl State {
             {
                 forgotten.push(*node);
                 continue;
+            }
+            if member.has_served_ban(round) {
+                served_bans.push(*node);
             }
             let hot = &mut member.hot;
             let (before, after) = (hot.queue_state, rule.next_state(hot));
@@ -111,6 +115,9 @@ impl State {
         }
         for node in forgotten {
             self.forget_member(node, fx);
+        }
+        for node in served_bans {
+            self.end_ban(node, self.meta.stamp_ms, fx);
         }
         self.queue = queue.into();
         if !disconnected.is_empty() {

@@ -128,10 +128,10 @@ mod tests {
     #[test]
     fn a_repetition_is_recognised_although_its_tag_is_outdated() {
         let mut world = world();
-        let (key, tag) = (Digest::of(b"key"), world.state.class_tag(&node("A")));
+        let (key, tag) = (Digest::of(b"key"), world.state.member_tag(&node("A")));
         let first = world.operate_once(key, tag, set_class(1)).reply;
         assert_eq!(first, Ok(Reply::Changed { count: 1 }));
-        assert_ne!(world.state.class_tag(&node("A")), tag);
+        assert_ne!(world.state.member_tag(&node("A")), tag);
         assert_eq!(world.operate_once(key, tag, set_class(1)).reply, first);
         let other = world.operate_once(Digest::of(b"other"), tag, set_class(2)).reply;
         assert!(matches!(other, Err(Rejection::Changed { .. })), "{other:?}");

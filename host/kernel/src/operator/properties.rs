@@ -39,6 +39,8 @@ pub enum Target {
     Policies(Slot),
     /// The class of a member.
     Class(NodeId),
+    /// The labels of a member. They share the tag of its class.
+    Labels(NodeId),
     Validators,
 }
 
@@ -87,7 +89,7 @@ impl Operation {
         use InDispute::{Allowed, Refused};
         use RequiredLevel::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
-        use Target::{Class, Policies, Settings, Validators};
+        use Target::{Class, Labels, Policies, Settings, Validators};
 
         let [any, one, two, three, four, five] = [0, 1, 2, 3, 4, 5].map(FeatureLevel);
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
@@ -132,9 +134,10 @@ impl Operation {
             Self::VerifyOwner { .. } => {
                 (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Approvers(Scope::Payouts))
             }
-            Self::SetLabels { .. } | Self::SetPage(_) => {
-                (Operator, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody)
+            Self::SetLabels { node, .. } => {
+                (Operator, Some(Labels(*node)), Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody)
             }
+            Self::SetPage(_) => (Operator, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody),
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
                 (Admin, None, Assumed(two), Allowed, Kept, Nobody)
             }

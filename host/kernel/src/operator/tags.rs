@@ -3,15 +3,15 @@
 //! A tag is a digest of a part of the state. A client that reads the part gets its tag. A decision that names a tag
 //! applies only if the part still has that tag. `apply` checks this, so no other change can happen in between.
 //!
-//! Tags cover only data that operators change: settings, policies, validators and the class of a member. Strikes and
-//! points change in every round, so a tag that covered them would soon be outdated.
+//! Tags cover only data that operators change: settings, policies, validators, and the class and labels of a member.
+//! Strikes and points change in every round, so a tag that covered them would soon be outdated.
 
 use alloc::vec::Vec;
 
 use minicbor::Encode;
 
 use crate::operator::properties::Target;
-use crate::{Digest, Effects, NodeId, Operate, Operation, Rejection, Reply, State};
+use crate::{Digest, Effects, FeatureLevel, NodeId, Operate, Operation, Rejection, Reply, State};
 
 impl State {
     /// The tag of the active and the scheduled settings.
@@ -35,9 +35,13 @@ impl State {
         }
     }
 
-    /// The tag of a member's class; `None` if there is no such member.
-    pub fn class_tag(&self, node: &NodeId) -> Option<Digest> {
-        let profile = &self.members.get(node)?.profile;
+    /// The tag of a member's class and labels; `None` if there is no such member.
+    pub fn member_tag(&self, node: &NodeId) -> Option<Digest> {
+        let member = self.members.get(node)?;
+        let (profile, labels) = (&member.profile, member.labels());
+        if self.has_level(FeatureLevel::EIGHT) && !labels.is_empty() {
+            return Some(tag(3, &(node, profile.number, profile.class, labels)));
+        }
         Some(tag(3, &(node, profile.number, profile.class)))
     }
 
@@ -46,12 +50,17 @@ impl State {
         tag(4, &self.validators)
     }
 
+    fn target_of(&self, operation: &Operation) -> Option<Target> {
+        let has_tag = |target: &Target| self.has_level(FeatureLevel::EIGHT) || !matches!(target, Target::Labels(_));
+        operation.properties().target.filter(has_tag)
+    }
+
     /// The tag of the data that an operation changes; `None` if that data has no tag.
     pub fn tag_for(&self, operation: &Operation) -> Option<Digest> {
-        match operation.properties().target? {
+        match self.target_of(operation)? {
             Target::Settings => Some(self.settings_tag()),
             Target::Policies(_) => Some(self.policies_tag()),
-            Target::Class(node) => self.class_tag(&node),
+            Target::Class(node) | Target::Labels(node) => self.member_tag(&node),
             Target::Validators => Some(self.validators_tag()),
         }
     }
@@ -67,7 +76,7 @@ impl State {
             Some(tag) if tag != expected => Err(Rejection::Changed { tag }),
             Some(_) => self.operate(operate, fx),
             // An unknown member has no tag. `operate` rejects the decision with the reason.
-            None if operate.operation.properties().target.is_some() => self.operate(operate, fx),
+            None if self.target_of(&operate.operation).is_some() => self.operate(operate, fx),
             None => Err(Rejection::Malformed { what: "the tag: this operation does not accept one".into() }),
         }
     }

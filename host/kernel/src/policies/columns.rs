@@ -22,10 +22,12 @@ use crate::{
 
 mod extra;
 mod inputs;
+mod labels;
 
 use extra::extra_column;
-pub use extra::{EXTRA, is_extra};
+pub use extra::{EXTRA, Extra, Observed, is_extra};
 pub use inputs::Inputs;
+pub use labels::Groups;
 
 /// The inputs that only the policy of one slot gets: copies of its config, description, memory and extra columns.
 #[derive(Clone, Debug)]
@@ -339,7 +341,7 @@ impl PolicySnapshot {
             config: config.into(),
             description: description.clone(),
             memory,
-            extra: extra.map(|name| Column { name: name.clone(), values: extra_column(name, report) }).collect(),
+            extra: extra.map(|name| Column { name: name.clone(), values: extra_column(name, state, report) }).collect(),
         }
     }
 }

@@ -116,22 +116,12 @@ impl Projection {
     /// Copies the state. `None` if there is no ban policy, or if `stays_away` selects no member that will be judged.
     pub fn gather(state: &State, stays_away: impl Fn(&NodeId, &Member) -> bool) -> Option<Self> {
         let (policy, _) = state.active(Slot::Ban)?;
-        let away = state.queued().filter(|(node, member)| stays_in_queue(member) && stays_away(node, member));
+        let away = state.queued().filter(|(node, member)| will_be_judged(member) && stays_away(node, member));
         let away: BTreeMap<_, _> = away.map(|(node, member)| (*node, member.hot.standing)).collect();
         if away.is_empty() {
             return None;
         }
-        // Judging needs no wallets, records or reward policy. The large tables are shared until they change.
-        let mut copy = State {
-            meta: state.meta.clone(),
-            members: state.members.clone(),
-            numbers: state.numbers.clone(),
-            queue: state.queue.clone(),
-            policies: state.policies.clone(),
-            ..State::default()
-        };
-        *copy.slot_mut(Slot::Ban) = state.slot(Slot::Ban).clone();
-        Some(Self { policy, state: copy, away })
+        Some(Self { policy, state: state.copy_for(Slot::Ban), away })
     }
 
     /// Settles rounds until all members that stay away are banned, at most [`OUTLOOK_ROUNDS`]. Stops early at a fault,
@@ -185,7 +175,7 @@ impl Projection {
                 *worst = standing;
                 outlook.thresholds.push(Threshold { standing, misses, strikes, in_ms });
             }
-            stays_in_queue(member)
+            will_be_judged(member)
         });
     }
 
@@ -231,8 +221,8 @@ impl Projection {
     }
 }
 
-fn stays_in_queue(member: &Member) -> bool {
-    member.hot.queue_state == QueueState::Queued && member.hot.standing != Standing::Banned
+fn will_be_judged(member: &Member) -> bool {
+    member.hot.queue_state == QueueState::Queued && member.imposed_standing() != Standing::Banned
 }
 
 /// Remembers which warnings were announced, so that one outage does not cause a message in every round.

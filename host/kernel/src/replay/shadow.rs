@@ -384,8 +384,8 @@ impl Shadow {
             tally.differing_rounds += 1;
             tally.first.get_or_insert(real.round);
         }
-        tally.real.add(real, real_outcome, real_points, self.slot);
-        tally.simulated.add(simulated, simulated_outcome, simulated_points, self.slot);
+        tally.real.add(&self.real, real, real_outcome, real_points, self.slot);
+        tally.simulated.add(&self.simulated, simulated, simulated_outcome, simulated_points, self.slot);
         if let Some(fault) = &round.fault {
             tally.fault = Some((real.round, fault.clone()));
         }
@@ -403,10 +403,10 @@ fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, meta: &Meta)
 }
 
 impl ShadowTotals {
-    fn add(&mut self, record: &RoundRecord, outcome: &Outcome, points: Points, slot: Slot) {
+    fn add(&mut self, state: &State, record: &RoundRecord, outcome: &Outcome, points: Points, slot: Slot) {
         for write in &outcome.writes {
             let RowWrite::Move(moved) = write else { continue };
-            match moved.to {
+            match state.imposed_by(moved) {
                 Standing::Warned => self.warned += 1,
                 Standing::Suspended => self.suspended += 1,
                 Standing::Banned => self.banned += 1,

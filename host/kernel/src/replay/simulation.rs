@@ -15,7 +15,7 @@ use crate::policies::decide::{Slot, presence};
 use crate::policies::{PolicyRow, ScheduledActivation};
 use crate::round::{Bits, Indexed, Presence, Report, fact};
 use crate::{
-    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, NodeId, Operate, Operation, Outcome, RoundId,
+    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, Move, NodeId, Operate, Operation, Outcome, RoundId,
     RoundRecord, RowWrite, Settle, Standing, State,
 };
 
@@ -38,6 +38,20 @@ impl State {
         self.apply_in(Mode::Replayed, index, command)
     }
 
+    /// A copy with only what the policy of one slot needs. The large tables are shared until they change.
+    pub(crate) fn copy_for(&self, slot: Slot) -> Self {
+        let mut copy = Self {
+            meta: self.meta.clone(),
+            members: self.members.clone(),
+            numbers: self.numbers.clone(),
+            queue: self.queue.clone(),
+            policies: self.policies.clone(),
+            ..Self::default()
+        };
+        *copy.slot_mut(slot) = self.slot(slot).clone();
+        copy
+    }
+
     /// Lets a policy decide from the next round on. It inherits memory as in a real activation.
     pub(crate) fn activate_candidate(&mut self, slot: Slot, policy: Digest, row: &PolicyRow) {
         let settled = self.meta.settled;
@@ -46,6 +60,12 @@ impl State {
         self.activate_scheduled(slot, settled.next(), &mut Effects::default());
         // Members that the active policy excluded do not count towards the new policy's cap.
         self.slot_mut(slot).row.moves_accepted = settled;
+    }
+
+    /// What a move of the last settlement imposed. A ban that is served as a suspension counts as a ban.
+    pub(crate) fn imposed_by(&self, moved: &Move) -> Standing {
+        let serves_ban = self.members.get(&moved.node).is_some_and(|member| member.hot.serves_ban);
+        if serves_ban { Standing::Banned } else { moved.to }
     }
 
     /// Whether the cluster replaces the policy, because it has failed too often.

@@ -7,6 +7,9 @@
 //! 4. **End.** No timer ends a ban. After its last round the member may join again, and then it is on probation:
 //!    [`State::end_ban`]. The settlement calls that for a [listed member](crate::members::list), which sends no hello.
 //!
+//! A listed member serves a policy's ban as a suspension, so that its checks go on and people see its repair. No policy
+//! judges it meanwhile. Its first pass from the ban's last round on takes the place of the hello.
+//!
 //! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their
 //! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in
 //! the simulated state.
@@ -20,6 +23,7 @@ use crate::base::limits::LIFTED_NODES;
 use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
+use crate::round::Presence;
 use crate::{
     ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection, Reply,
     RoundId, Settings, Standing, State,
@@ -51,6 +55,16 @@ impl Member {
         self.ban(settled).filter(|ban| !ban.is_over)
     }
 
+    /// Its standing, where a ban that is served as a suspension counts as a ban.
+    pub const fn imposed_standing(&self) -> Standing {
+        if self.hot.serves_ban { Standing::Banned } else { self.hot.standing }
+    }
+
+    /// Whether the settled round ends a ban that the member serves as a suspension.
+    pub(crate) fn has_served_ban(&self, settled: RoundId) -> bool {
+        self.hot.serves_ban && settled >= self.hot.until && self.hot.presence == Presence::Up
+    }
+
     /// The number of rounds for which the member could have joined again and did not. It is forgotten after
     /// `guardrails.forget_days`.
     pub(crate) fn rounds_absent(&self, settled: RoundId) -> u64 {
@@ -71,13 +85,16 @@ impl Settings {
 }
 
 impl State {
-    /// Ends the ban of a member that enters the queue again, and starts its probation. Does nothing for another member.
+    /// Ends the ban of a member that is back, and starts its probation. Does nothing for a member without such a ban.
     pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
-        let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.standing == Standing::Banned) else {
+        let Some(member) = self.members.get_mut(&node) else { return };
+        let from = member.hot.standing;
+        if from != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
-        };
+        }
         let starts_afresh = self.meta.level >= FeatureLevel::ONE;
         member.hot.standing = Standing::Probation;
+        member.hot.serves_ban = false;
         member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
         member.hot.until = RoundId(0);
         member.profile.reason = "the ban is over".into();
@@ -92,7 +109,7 @@ impl State {
             node,
             round: self.meta.settled,
             now_ms,
-            from: Standing::Banned,
+            from,
             to: Standing::Probation,
             strikes: member.hot.strikes,
             until: None,
@@ -290,6 +307,7 @@ impl State {
         }
         fx.store_hot(member.profile.number);
         if !is_same {
+            member.hot.serves_ban = false;
             member.override_contested();
             member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
             member.profile.decided_by = None;

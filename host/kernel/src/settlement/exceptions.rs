@@ -57,6 +57,9 @@ crate::named_enum! {
         /// The member was neither judged nor paid, because it was not seen since an outage of the supers.
         #[n(13)]
         Outage = "outage",
+        /// The member was not judged, because it served a ban as a suspension.
+        #[n(14)]
+        ServingBan = "serving_ban",
     }
 }
 
@@ -99,7 +102,13 @@ impl RoundRecord {
 
     /// Records why the ban policy's answer does not apply to a member.
     pub(super) fn note_unjudged(&mut self, member: &Member) {
-        let other = if member.hot.is_overridden { Exception::Overridden } else { Exception::Goodbye };
+        let other = if member.hot.is_overridden {
+            Exception::Overridden
+        } else if member.hot.serves_ban {
+            Exception::ServingBan
+        } else {
+            Exception::Goodbye
+        };
         self.add_exception(member, Exception::of_departure(member).unwrap_or(other));
     }
 

@@ -78,28 +78,20 @@ impl<'a> Settlement<'a> {
             let Some(&rounds) = columns.until.get(at) else { break };
             let Some(&reason) = columns.reasons.get(at) else { break };
             let standing = Standing::from_policy(code);
-            if member.is_listed() && stays_suspended(member, standing) {
-                let is_for_ban = standing == Some(Standing::Banned);
-                requests.push(StandingRequest {
-                    standing: Some(Standing::Suspended),
-                    rounds: 0,
-                    reason,
-                    pending: false,
-                    is_for_ban,
-                });
-            } else if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
+            let mut request = StandingRequest { standing, rounds, reason, pending: false, is_for_ban: false };
+            if let Some(PendingBan { rounds, reason }) = member.hot.pending_ban
                 && standing != Some(Standing::Banned)
             {
-                requests.push(StandingRequest {
-                    standing: Some(Standing::Banned),
-                    rounds,
-                    reason,
-                    pending: true,
-                    is_for_ban: false,
-                });
-            } else {
-                requests.push(StandingRequest { standing, rounds, reason, pending: false, is_for_ban: false });
+                request =
+                    StandingRequest { standing: Some(Standing::Banned), rounds, reason, pending: true, ..request };
             }
+            let is_ban = request.standing == Some(Standing::Banned);
+            let drops_length = is_ban && self.meta.level < FeatureLevel::EIGHT;
+            if member.is_listed() && (drops_length || stays_suspended(member, request.standing)) {
+                request =
+                    StandingRequest { standing: Some(Standing::Suspended), rounds: 0, is_for_ban: is_ban, ..request };
+            }
+            requests.push(request);
         }
         requests
     }
@@ -287,6 +279,8 @@ impl<'a> Settlement<'a> {
     /// Applies a decision to a member and records its move.
     fn apply_decision(&mut self, at: usize, decision: &StandingDecision<'_>, fx: &mut Effects) {
         let Some((node, member)) = self.rows.get_mut(at) else { return };
+        let serves_ban = decision.to == Standing::Banned && member.is_listed();
+        let to = if serves_ban { Standing::Suspended } else { decision.to };
         let hot = &mut member.hot;
         let profile = &mut member.profile;
         let from = hot.standing;
@@ -297,7 +291,8 @@ impl<'a> Settlement<'a> {
             || hot.strikes != decision.strikes
             || decision.reason == BAN_DEFERRED
             || (decision.to == Standing::Good && decision.reason.is_empty());
-        hot.standing = decision.to;
+        hot.standing = to;
+        hot.serves_ban = serves_ban;
         hot.strikes = decision.strikes;
         hot.until = decision.until;
         if decision.to != Standing::Probation {
@@ -340,7 +335,7 @@ impl<'a> Settlement<'a> {
                 round: self.settle.round,
                 now_ms: self.record.now_ms,
                 from,
-                to: decision.to,
+                to,
                 strikes: decision.strikes,
                 until: if decision.until > RoundId(0) { Some(decision.until) } else { None },
                 reason: decision.reason.to_string(),
@@ -380,15 +375,14 @@ struct StandingRequest {
     reason: u16,
     /// Whether this is a stored ban, which the policy requested in an earlier round.
     pending: bool,
-    /// Whether this suspension of a listed member replaces a ban.
+    /// Whether this suspension of a listed member replaces a ban, as it does below feature level 8.
     is_for_ban: bool,
 }
 
-/// Whether a listed member is suspended, whatever else the policy requests. A ban would end its checks, so it could not show
-/// its recovery. A policy may forget a member that it bans, so only a pass ends the suspension.
+/// Whether a listed member stays suspended, although the policy would end that. Only a pass shows its recovery.
 fn stays_suspended(member: &Member, requested: Option<Standing>) -> bool {
     let is_still_down = member.hot.standing == Standing::Suspended && member.hot.presence != Presence::Up;
-    requested == Some(Standing::Banned) || is_still_down && requested != Some(Standing::Suspended)
+    is_still_down && !requested.is_some_and(Standing::is_excluded)
 }
 
 /// The decision about one member, after the guardrails.
@@ -404,11 +398,11 @@ struct StandingDecision<'a> {
     held: bool,
 }
 
-/// Whether a round's judgement applies to a member of its queue. It does not if, since the last settlement, the member
-/// said goodbye or became outdated, or an operator changed its standing.
+/// Whether a round's judgement applies to a member of its queue. It does not during a ban, nor if, since the last
+/// settlement, the member said goodbye or became outdated, or an operator changed its standing.
 fn is_judged(member: &Member, settled: RoundId) -> bool {
     let is_excused = || member.hot.presence == Presence::Down && member.is_excused_by_goodbye(settled);
-    member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden && !is_excused()
+    member.hot.queue_state == QueueState::Queued && !member.hot.is_overridden && !member.hot.serves_ban && !is_excused()
 }
 
 impl Description {

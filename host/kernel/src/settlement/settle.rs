@@ -51,6 +51,7 @@ impl State {
             self.count_uptime(&record, fx);
         }
 
+        self.count_time_away(&record, fx);
         self.note_checks(&settle.report, &mut record, fx);
         self.note_seats(&settle.report, round, fx);
         self.note_guard(&record, fx);

@@ -2,7 +2,7 @@
 //! cluster, but applies no guardrails.
 
 use kernel::base::format::hex;
-use kernel::policies::columns::Inputs;
+use kernel::policies::columns::{Extra, Groups, Inputs, Observed};
 use kernel::policies::decide::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };
@@ -127,15 +127,11 @@ impl Case {
                 }
             }
         }
-        let value = |row: &Row, name: &String| {
-            // In these columns 0 would mean down or failed.
-            let has_codes = name.ends_with(".presence") || name.ends_with("result");
-            let default = if has_codes { presence::UNKNOWN.into() } else { 0 };
-            row.extra.get(name).and_then(toml::Value::as_integer).unwrap_or(default)
-        };
-        let column = |name: &String| Column {
-            name: name.clone(),
-            values: self.rows().iter().map(|row| value(row.get_ref(), name)).collect(),
+        let rows: Vec<&Row> = self.rows().iter().map(|row| row.get_ref()).collect();
+        let column = |name: &String| {
+            let value =
+                |(row, implied): (&&Row, i64)| row.extra.get(name).and_then(toml::Value::as_integer).unwrap_or(implied);
+            Column { name: name.clone(), values: rows.iter().zip(implied_column(name, &rows)).map(value).collect() }
         };
         Ok(description.extra.iter().map(column).collect())
     }
@@ -338,5 +334,22 @@ fn columns(rows: &[&Row], extra: Vec<Column>) -> Members {
         group: each(rows, |row| row.group),
         flags: each(rows, |row| bits(&row.flags, &flag::NAMES, 32)),
         extra,
+    }
+}
+
+/// An extra column as it follows from the ordinary keys of the rows.
+fn implied_column(name: &str, rows: &[&Row]) -> Vec<i64> {
+    match Extra::parse(name) {
+        Some(Extra::Observed(Observed::ResponseUs)) => rows.iter().map(|row| row.rtt_us.into()).collect(),
+        Some(Extra::Observed(observed)) => vec![observed.missing(); rows.len()],
+        Some(Extra::Owner) => {
+            let mut owners = Groups::default();
+            rows.iter().map(|row| if row.owner.is_empty() { 0 } else { owners.number_of(&row.owner) }).collect()
+        }
+        Some(Extra::AwayMs) => rows.iter().map(|row| row.away_ms).collect(),
+        Some(Extra::Label(column)) => {
+            column.values(&rows.iter().map(|row| row.labels.0.get(&column.key)).collect::<Vec<_>>())
+        }
+        Some(Extra::Listed) | None => vec![0; rows.len()],
     }
 }

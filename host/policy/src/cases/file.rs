@@ -1,10 +1,12 @@
 //! The format of a file of cases, and the position of errors in it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
 use kernel::base::text::lookalike_in_line;
+use kernel::members::labels::{LabelError, Labels};
 use kernel::nearest;
 use serde::de::value::{I64Deserializer, SeqAccessDeserializer, U64Deserializer};
 use serde::de::{Deserializer, IntoDeserializer, SeqAccess, Visitor};
@@ -72,6 +74,22 @@ pub(super) struct Start {
     pub(super) data: Option<PerMember<u32>>,
     /// The value of each check's verdict.
     pub(super) check_value: Option<PerMember<i64>>,
+    pub(super) labels: Option<Vec<RowLabels>>,
+    /// The name of each member's owner; empty = none.
+    pub(super) owner: Option<Vec<String>>,
+}
+
+/// The labels of one member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "BTreeMap<String, String>")]
+pub(super) struct RowLabels(pub(super) Labels);
+
+impl TryFrom<BTreeMap<String, String>> for RowLabels {
+    type Error = LabelError;
+
+    fn try_from(pairs: BTreeMap<String, String>) -> Result<Self, LabelError> {
+        Labels::new(pairs).map(Self)
+    }
 }
 
 /// A policy's inputs for one member: the columns of `wit/policy.wit`, with names instead of bits and codes.
@@ -99,7 +117,11 @@ pub(super) struct Row {
     pub(super) flags: Vec<String>,
     /// The policy's memory for the member, in hex. Default: zeros.
     pub(super) memory: String,
-    /// Extra columns by name.
+    pub(super) labels: RowLabels,
+    /// Any name; members with the same one share an owner.
+    pub(super) owner: String,
+    pub(super) away_ms: i64,
+    /// Extra columns by name. They override what follows from the other keys.
     pub(super) extra: toml::Table,
 }
 

@@ -1,8 +1,9 @@
 //! Cases with rounds: settles them in a simulated cluster, and compares the members' state with the expected one.
 
 use kernel::checks::CheckMode;
+use kernel::members::owner::key::OwnerKey;
 use kernel::policies::decide::Slot;
-use kernel::{Points, Settings, State};
+use kernel::{Digest, NodeId, Points, Settings, State};
 
 use super::file::PerMember;
 use super::simulated_cluster::{RejectedCommand, SimulatedCluster, node};
@@ -36,8 +37,8 @@ impl Case {
                 let message = format!("round \"{round}\" must have {members} members, like the first round");
                 return Err(self.error_at(at, message));
             }
-            if let Some(letter) = presence.chars().find(|letter| !"+-?mf".contains(*letter)) {
-                return Err(self.error_at(at, format!("round \"{round}\": `{letter}` is not one of + - ? m f")));
+            if let Some(letter) = presence.chars().find(|letter| !"+-?mfo".contains(*letter)) {
+                return Err(self.error_at(at, format!("round \"{round}\": `{letter}` is not one of + - ? m f o")));
             }
             if times.is_none_or(|times| times == 0) {
                 let message =
@@ -57,6 +58,8 @@ impl Case {
             PerMember::has_length(start.rtt_us.as_ref(), members),
             PerMember::has_length(start.data.as_ref(), members),
             PerMember::has_length(start.check_value.as_ref(), members),
+            start.labels.as_ref().is_none_or(|all| all.len() == members),
+            start.owner.as_ref().is_none_or(|all| all.len() == members),
         ];
         if have_right_length.contains(&false) {
             return Err(self.error(format!("`start`: a list must have one value for each of the {members} members")));
@@ -125,6 +128,11 @@ impl Case {
             member.hot.age = PerMember::value_at(start.age.as_ref(), at).unwrap_or(member.hot.age);
             member.hot.strikes = PerMember::value_at(start.strikes.as_ref(), at).unwrap_or_default();
             member.profile.class = PerMember::value_at(start.class.as_ref(), at).unwrap_or_default();
+            member.profile.labels = start.labels.as_ref().and_then(|all| all.get(at)).map(|labels| labels.0.clone());
+            if let Some(name) = start.owner.as_ref().and_then(|all| all.get(at)).filter(|name| !name.is_empty()) {
+                member.profile.owner.get_or_insert_default().key =
+                    Some(OwnerKey::new(NodeId(Digest::of(name.as_bytes()).0)));
+            }
             let earned = Points(PerMember::value_at(start.earned.as_ref(), at).unwrap_or_default().into());
             member.hot.earned = earned;
             state.meta.treasury = state.meta.treasury.minus(earned);

@@ -6,7 +6,6 @@ use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::members::QueueState;
-use kernel::members::owner::OwnerData;
 use kernel::members::owner::maintenance::Window;
 use kernel::policies::columns::DecisionInputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
@@ -166,7 +165,7 @@ impl SimulatedCluster {
                 self.join(at)?;
             }
         }
-        self.set_maintenance(&presence);
+        self.act_for_owners(&presence);
         let report = self.report(suspect, &presence, start);
         self.now_ms = self.now_ms.saturating_add(self.state.meta.settings.interval_ms);
         let decision = DecisionInputs::gather(&self.state, report, Vec::new(), self.now_ms);
@@ -197,13 +196,16 @@ impl SimulatedCluster {
         self.apply(&Command::Settle(Box::new(settle)))
     }
 
-    /// Gives the members with the letter `m` a window for the next round only. A case needs no notice and no quota.
-    fn set_maintenance(&mut self, presence: &[char]) {
+    /// Gives the members with the letter `m` a window for the next round only, and lets those with `o` say goodbye. A
+    /// case needs no notice and no quota.
+    fn act_for_owners(&mut self, presence: &[char]) {
         let window = Window { start_ms: self.now_ms, end_ms: u64::MAX };
         for (at, letter) in presence.iter().enumerate() {
-            if let Some(member) = self.state.members.get_mut(&node(at)) {
-                member.profile.owner =
-                    (*letter == 'm').then(|| Box::new(OwnerData { windows: vec![window], ..OwnerData::default() }));
+            let Some(member) = self.state.members.get_mut(&node(at)) else { continue };
+            member.profile.owner.get_or_insert_default().windows =
+                if *letter == 'm' { vec![window] } else { Vec::new() };
+            if *letter == 'o' && member.hot.queue_state == QueueState::Queued {
+                member.hot.queue_state = QueueState::Leaving;
             }
         }
     }
@@ -237,7 +239,7 @@ impl SimulatedCluster {
                     _ => 0,
                 })
                 .collect(),
-            pinged: letters.iter().map(|(_, letter)| u8::from(*letter != '?')).collect(),
+            pinged: letters.iter().map(|(_, letter)| u8::from(!matches!(letter, '?' | 'o'))).collect(),
             answered: letters.iter().map(|(_, letter)| u8::from(has_answered(*letter))).collect(),
             data: letters
                 .iter()

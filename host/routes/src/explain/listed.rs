@@ -6,6 +6,7 @@ use api::view::explanation::{Advice, Explanation, SeenView, Situation};
 use config::builtin;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
+use kernel::settlement::exceptions::Exception;
 use kernel::{Digest, Standing};
 
 use super::advice::{self, step};
@@ -67,8 +68,10 @@ pub(super) fn kept_suspended(explanation: &Explanation, background: &Background)
     let has_served = background.in_round.is_some_and(|facts| facts.observation == Observation::Served);
     let is_still_suspended =
         explanation.round == explanation.now.round && background.standing == Standing::Suspended && !has_served;
-    if verdict == Standing::Banned {
-        Some("A policy cannot ban a node from a list. It can suspend the node until its service passes again.".into())
+    if background.exceptions.contains(&Exception::ServingBan) {
+        None
+    } else if verdict == Standing::Banned {
+        Some("A node from a list serves a ban as a suspension, so that its checks go on.".into())
     } else if is_still_suspended && verdict != Standing::Suspended {
         Some("A node from a list stays suspended until its service passes again.".into())
     } else {

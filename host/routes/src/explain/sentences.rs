@@ -20,6 +20,10 @@ use super::{Background, checks, facts, listed, situation};
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
 
+const TWO_UPTIMES: &str = "That figure covers all those days, including bans and excused failures. The figure in a \
+    policy's reason differs: a policy measures over a window of its own, sees no excused failure, and starts again \
+    after a ban.";
+
 const FACTS: [(u16, &str); 7] = [
     (fact::LATE, "An answer arrived too late."),
     (fact::STALE_NONCE, "It answered a ping of an earlier round, or answered twice."),
@@ -34,7 +38,10 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     let time_ms = explanation.summary.as_ref().map(|summary| summary.time_ms);
     let time_ms = time_ms.or(explanation.moves.first().map(|moved| moved.time_ms));
     let round = explanation.round;
-    let uptime = explanation.reliability.sentences().into_iter().map(Sentence::from).collect();
+    let mut uptime: Vec<Sentence> = explanation.reliability.sentences().into_iter().map(Sentence::from).collect();
+    if explanation.reliability.with_bans.is_some() && quotes_a_share(explanation) {
+        uptime.insert(1, TWO_UPTIMES.into());
+    }
     let summary = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("incident", "Last incident".into(), None, situation::incident(explanation)),
@@ -53,6 +60,15 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     };
     let (summary, details) = (summary.map(|part| section(part, false)), details.map(|part| section(part, true)));
     summary.into_iter().chain(details).filter(|section| !section.sentences.is_empty()).collect()
+}
+
+/// Whether a reason has a figure that readers would compare with the uptime. Reasons are free texts of any policy.
+fn quotes_a_share(explanation: &Explanation) -> bool {
+    let policies = explanation.ban_policy.iter().chain(&explanation.reward_policy).map(|part| &part.reason);
+    let moves = explanation.moves.iter().map(|moved| &moved.reason);
+    let incident = explanation.incident.iter().map(|incident| &incident.reason);
+    let mut reasons = policies.chain(moves).chain(incident).chain([&explanation.now.reason]).flatten();
+    reasons.any(|reason| reason.contains('%') || reason.contains("uptime"))
 }
 
 /// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.
@@ -334,6 +350,7 @@ const fn exception_sentences(
             (Some("The ban was postponed, because the number of bans per round is limited."), None)
         }
         Exception::EarlierBan => (Some("A ban that was postponed in an earlier round replaced this verdict."), None),
+        Exception::ServingBan => (Some("The verdict had no effect, because the node was serving a ban."), None),
         Exception::Probation => (Some("The node stayed on probation, whose rounds were not over."), None),
         Exception::Goodbye => (Some("The verdict had no effect, because the node had said goodbye."), None),
         Exception::Overridden => {
@@ -409,6 +426,12 @@ fn change(moved: &MoveView, said: Option<&String>) -> String {
         .until_round
         .filter(|_| moved.to == Standing::Banned.name())
         .map(|round| format!(" through round {round}"));
+    if moved.from == moved.to
+        && is_automatic(moved)
+        && let Some(round) = moved.until_round
+    {
+        return format!("The suspension became a ban through round {round}.");
+    }
     let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
     let change = format!("{from}to {}{}", moved.to, until.unwrap_or_default());
     let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));

@@ -45,7 +45,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     } else {
         text.push(format!("{name} is {standing}").into());
     }
-    text.extend(consequence(now, background.standing));
+    text.extend(consequence(now, background));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
     text.extend(now.refused.as_ref().map(|limit| {
         Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
@@ -74,13 +74,13 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
 }
 
 /// What the standing means for the member.
-fn consequence(now: &Situation, standing: Standing) -> Option<Sentence> {
+fn consequence(now: &Situation, background: &Background) -> Option<Sentence> {
     let until =
         |start: &str, (round, ms): (u64, u64)| Sentence::from(format!("{start} round {round}, at about ")).time(ms);
     let is_listed = now.list.is_some();
     let unpaid =
         if is_listed { "It is checked, but gets neither traffic nor pay" } else { "It is pinged but not paid" };
-    Some(match (standing, now.until_round.zip(now.until_ms)) {
+    Some(match (background.standing, now.until_round.zip(now.until_ms)) {
         _ if now.retired && is_listed => "Its owner has retired it.".into(),
         _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
         (Standing::Banned, Some(end)) => until("The ban ends after", end).text("."),
@@ -88,6 +88,12 @@ fn consequence(now: &Situation, standing: Standing) -> Option<Sentence> {
         _ if listed::is_left_out(now) => return None,
         (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
         _ if now.out => "It is absent, so it is neither pinged nor paid until it connects again.".into(),
+        (_, Some(end)) if background.serves_ban => {
+            until(&format!("It serves a ban as a suspension. {unpaid}. The ban ends after"), end).text(".")
+        }
+        (_, None) if background.serves_ban => {
+            "Its ban is over. The node returns on probation when it passes a check.".into()
+        }
         (Standing::Suspended, Some(end)) => until(&format!("{unpaid}. The earliest return is"), end).text("."),
         (Standing::Suspended, None) if is_listed => {
             format!("{unpaid}, until it passes again and the ban policy ends the suspension.").into()

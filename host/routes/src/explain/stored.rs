@@ -190,14 +190,18 @@ impl StoredChecks {
 }
 
 /// The keys that a round's members had then. A record is sorted by number, and a settlement by key.
-struct RoundKeys {
+pub(crate) struct RoundKeys {
     by_number: Vec<NodeId>,
-    sorted: Vec<NodeId>,
+    pub(crate) sorted: Vec<NodeId>,
 }
 
 impl RoundKeys {
     /// `None` if a key is lost, because its member was removed below feature level 3.
-    fn read(cluster: &impl ReadState, store: &Store, record: &RoundRecord) -> Result<Option<Self>, StoreError> {
+    pub(crate) fn read(
+        cluster: &impl ReadState,
+        store: &Store,
+        record: &RoundRecord,
+    ) -> Result<Option<Self>, StoreError> {
         let known: Vec<Option<NodeId>> = cluster
             .read_state(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
         let removed = record.members.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);

@@ -22,7 +22,7 @@ use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
 use kernel::policies::decide::Slot;
 use kernel::{Digest, NodeId};
-use policy::{Admitted, Findings, TRIAL_TIME, Trial};
+use policy::{Admitted, Findings};
 use rest::access::OperatorAuth;
 use rest::capacity::blocking;
 use rest::input::{QueryParams, body};
@@ -118,7 +118,7 @@ async fn stage_policy(
     app.require_level(slot.level()).await?;
     let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
-    let warnings = trial_warnings(app, slot, staged.policy, config).await?;
+    let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
         Some(StagedView {
@@ -145,21 +145,6 @@ async fn stage_policy(
     });
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
     view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
-}
-
-/// Runs a staged policy forward with the cluster's settings, and with the number and classes of its members.
-async fn trial_warnings(app: &App, slot: Slot, policy: Digest, config: &str) -> Result<Vec<String>, Problem> {
-    let Some(policy) = app.part.policies.prepared(&policy) else { return Ok(Vec::new()) };
-    let read = app.read(Freshness::LOCAL, |state| {
-        let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
-        (state.meta.settings.clone(), classes)
-    });
-    let ((settings, classes), config) = (read.await?.body, config.to_owned());
-    blocking(move || {
-        let trial = Trial { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        trial.run(TRIAL_TIME).iter().map(ToString::to_string).collect()
-    })
-    .await
 }
 
 async fn preview(

@@ -44,6 +44,7 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
+    use kernel::members::away::TimeAway;
     use kernel::members::facts::LastSeen;
     use kernel::members::reliability::Tally;
     use kernel::members::{Absence, PendingBan, QueueState};
@@ -86,6 +87,8 @@ mod tests {
             is_unseen_since_outage: false,
             last_seen: None,
             passed_by: 0,
+            serves_ban: false,
+            away: TimeAway::default(),
         }
     }
 
@@ -128,6 +131,23 @@ mod tests {
             |rows| Ok(hot_columns::encode(rows)),
             |bytes| decode_block(0, bytes),
             "a9c3298572f206f5",
+        );
+    }
+
+    #[test]
+    fn columns_with_time_away_round_trip() {
+        let any = |draw: &mut Draw| -> Vec<(MemberNumber, Hot)> {
+            let row = |at| {
+                let away = TimeAway { is_running: draw.coin(), ms: draw.number() };
+                (MemberNumber(at), Hot { away, serves_ban: draw.coin(), ..hot(draw) })
+            };
+            (0..4).map(row).collect()
+        };
+        check::round_trip(
+            any,
+            |rows| Ok(hot_columns::encode(rows)),
+            |bytes| decode_block(0, bytes),
+            "0000000000000000",
         );
     }
 

@@ -5,6 +5,7 @@
 //! that are nearly always absent follow as CBOR.
 
 use kernel::base::limits::BLOCK_MEMBERS;
+use kernel::members::away::TimeAway;
 use kernel::members::facts::LastSeen;
 use kernel::members::reliability::Tally;
 use kernel::members::{Absence, Hot, PendingBan, QueueState};
@@ -18,8 +19,11 @@ const FIRST_MARKER: u8 = 1;
 /// The number of columns after that marker.
 const FIRST_COLUMNS: usize = 27;
 /// The first byte of a block that needs the further columns of feature level 7.
-const MARKER: u8 = 2;
-const COLUMNS: usize = 34;
+const FACTS_MARKER: u8 = 2;
+const FACTS_COLUMNS: usize = 34;
+/// The first byte of a block that also needs the time away of feature level 8.
+const MARKER: u8 = 3;
+const COLUMNS: usize = 35;
 
 // The position of a value in these lists is stored, and so is that in the lists `ALL` of the facts.
 const QUEUE_STATES: [QueueState; 6] = {
@@ -36,8 +40,13 @@ type RareFields = (usize, Option<Digest>, Option<PendingBan>);
 pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     let numbers: Vec<_> = rows.iter().zip(0..).map(|(row, position)| to_numbers(row, position)).collect();
     let mut bytes = Vec::with_capacity(rows.len() * 8);
-    let needs_all = rows.iter().any(|(_, hot)| hot.last_seen.is_some() || hot.passed_by != 0);
-    let (marker, columns) = if needs_all { (MARKER, COLUMNS) } else { (FIRST_MARKER, FIRST_COLUMNS) };
+    let (marker, columns) = if rows.iter().any(|(_, hot)| hot.away.ms != 0) {
+        (MARKER, COLUMNS)
+    } else if rows.iter().any(|(_, hot)| hot.last_seen.is_some() || hot.passed_by != 0) {
+        (FACTS_MARKER, FACTS_COLUMNS)
+    } else {
+        (FIRST_MARKER, FIRST_COLUMNS)
+    };
     bytes.push(marker);
     put(&mut bytes, rows.len() as u64);
     for column in 0..columns {
@@ -64,6 +73,7 @@ pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
 pub(super) fn count_columns(bytes: &[u8]) -> Option<usize> {
     match *bytes.first()? {
         FIRST_MARKER => Some(FIRST_COLUMNS),
+        FACTS_MARKER => Some(FACTS_COLUMNS),
         MARKER => Some(COLUMNS),
         _ => None,
     }
@@ -114,7 +124,10 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         hot.claimed.0.cast_unsigned(),
         hot.penalties.0.cast_unsigned(),
         code_of(&PRESENCES, &hot.presence),
-        u64::from(hot.trusted_up) | u64::from(hot.is_unseen_since_outage) << 1,
+        u64::from(hot.trusted_up)
+            | u64::from(hot.is_unseen_since_outage) << 1
+            | u64::from(hot.serves_ban) << 2
+            | u64::from(hot.away.is_running) << 3,
         hot.last_up.0,
         hot.last_pinged_by.into(),
         hot.excluded_at.0,
@@ -137,10 +150,12 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         facts.excuse.map_or(0, |excuse| 1 + code_of(&ExcuseKind::ALL, &excuse.kind)),
         facts.excuse.and_then(|excuse| excuse.until).unwrap_or_default().0,
         served_ms,
+        hot.away.ms,
     ]
 }
 
 fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber, Hot)> {
+    let [.., away_ms] = numbers;
     let mut numbers = numbers.into_iter();
     let mut next = || numbers.next().unwrap_or(0);
     let number = MemberNumber(u32::try_from(next()).ok()?.wrapping_add(position));
@@ -161,6 +176,8 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
             flags & 1 != 0
         },
         is_unseen_since_outage: flags & 2 != 0,
+        serves_ban: flags & 4 != 0,
+        away: TimeAway { is_running: flags & 8 != 0, ms: away_ms },
         last_up: RoundId(next()),
         last_pinged_by: next().try_into().ok()?,
         excluded_at: RoundId(next()),

@@ -142,6 +142,7 @@ mod tests {
             forgeries: None,
             last_credit: None,
             usual_times: None,
+            away_clock_ms: None,
             pool_renewal: None,
             change_requests: None,
         }

@@ -10,7 +10,7 @@
 //!   are paid as usual, and others get nothing.
 
 use pingward_sdk::{
-    About, Config, Members, Memory, Pay, Policy, Presence, RewardPolicy, Round, Row, Settlement, reasons,
+    About, Config, Members, Memory, Pay, Policy, Presence, RewardPolicy, Round, Row, Settlement, extra, reasons,
 };
 
 /// The policy with its config.
@@ -54,13 +54,13 @@ impl TimelyCredits {
 
     /// The payment for a member in a round.
     #[inline]
-    fn pay_one(&self, row: &Row) -> Pay {
+    fn pay_one(&self, row: &Row, response_us: u32) -> Pay {
         match row.presence {
             Presence::Down => Pay::NOTHING.because(Why::Down),
             Presence::Unknown => Pay::NOTHING.because(Why::Unknown),
             Presence::Up if !row.standing.is_paid() => Pay::NOTHING.because(Why::NotPaid),
             Presence::Up => {
-                let latency = self.latency(row.rtt_us);
+                let latency = self.latency(response_us);
                 let reason = match latency {
                     0 => Why::NoLatency,
                     _ if latency <= self.grace => Why::InGrace,
@@ -84,13 +84,16 @@ impl Policy for TimelyCredits {
     }
 
     fn about(&self) -> About {
-        About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION")).reasons(Why::texts(self))
+        About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"))
+            .reasons(Why::texts(self))
+            .extra(extra::RESPONSE_US)
     }
 }
 
 impl RewardPolicy for TimelyCredits {
     fn settle(&self, _round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Settlement, String> {
-        Ok(Settlement::each(members, |row| self.pay_one(&row)))
+        let response_us = members.column(extra::RESPONSE_US)?;
+        Ok(Settlement::each(members, |row| self.pay_one(&row, response_us.of(&row) as u32)))
     }
 }
 

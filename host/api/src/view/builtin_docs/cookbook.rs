@@ -2,7 +2,7 @@
 
 use super::{Docs, key, misses, optional};
 
-pub(super) static ALL: [Docs; 12] = [
+pub(super) static ALL: [Docs; 13] = [
     Docs {
         name: "tor-flags",
         summary: "Pays more to nodes that are stable and known for long, like Tor's flags.",
@@ -45,6 +45,15 @@ pub(super) static ALL: [Docs; 12] = [
         keys: &[
             key("points_per_round", "1000", "points of a full share"),
             key("full_shares", "1", "nodes of a network that earn a full share; more nodes divide these shares"),
+        ],
+    },
+    Docs {
+        name: "owner-cap",
+        summary: "Limits the points that all nodes of one owner earn in a round.",
+        keys: &[
+            key("points_per_round", "100", "the full pay of a node"),
+            key("owner_limit", "1000", "most points for all nodes with one owner key"),
+            key("needs_owner", "false", "whether a node without an owner key earns nothing"),
         ],
     },
     Docs {

@@ -186,7 +186,11 @@ impl Backtest {
         let mut steps = (0..count).map(move |_| Ok(Step::TraceRound { following: rounds.next().transpose()? }));
         let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
         drop(steps);
-        note_missing_checks(&policies, count, "use the history of a super instead of a trace");
+        let advice = "use the history of a super instead of a trace";
+        note_missing_checks(&policies, count, advice);
+        if let Some(policy) = policies.iter().flatten().find(|policy| policy.reads_labels_or_owners()) {
+            note(&format!("{} reads labels or owners, but the nodes had none; {advice}", printable(&policy.label)));
+        }
         let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
         Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
     }

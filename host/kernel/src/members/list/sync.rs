@@ -6,7 +6,7 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
@@ -274,10 +274,19 @@ impl State {
         });
         changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
         self.check_list_capacity(&changes)?;
+        // Other labels, such as a score, may change with each sync, and would fill the change log.
+        let keys = self.deciding_labels();
+        let labels_of = |state: &Self, node| state.members.get(node).map(|member| member.labels_among(&keys));
         for (_, node, row) in &changes {
+            let before = labels_of(self, node);
             match row {
                 Some(row) => self.put_row(list, *node, row, fx),
                 None => self.drop_row(*node, fx),
+            }
+            if let Some((before, after)) = before.zip(labels_of(self, node))
+                && before != after
+            {
+                decision.log_change(ChangeSubject::Labels(*node), before.to_string(), after.to_string(), fx);
             }
         }
         let counts =

@@ -17,6 +17,9 @@ use crate::signed::tests::id;
 use crate::supers::restore::report::Subject;
 use crate::{Command, Join, Operation, Points, Standing, testing};
 
+mod bans;
+mod columns;
+
 const OWNER: u8 = 50;
 
 /// Rows as `ID URL KEY=VALUE …`, where `-` is no id.
@@ -178,16 +181,8 @@ fn rows_that_never_pass_get_no_strike_and_hide_no_later_failure() {
 }
 
 #[test]
-fn a_policy_only_suspends_and_an_operators_ban_ends_without_a_hello() {
+fn an_operators_ban_ends_without_a_hello() {
     let mut world = World::with_list("enforce", "abcd");
-    world.check_listed(6, "a");
-    for _ in 0..20 {
-        world.check_listed(1, "a");
-        assert_eq!((world.listed("a").hot.standing, world.state.queue.len()), (Standing::Suspended, 4));
-    }
-    world.check_listed(1, "");
-    assert_eq!((world.listed("a").hot.standing, world.pool_names().as_str()), (Standing::Good, "abcd"));
-
     world.operate("abuse", Operation::Ban { node: key("b"), rounds: 3 }).reply.unwrap();
     world.check_listed(2, "");
     assert_eq!((world.state.queue.len(), world.pool_names().as_str()), (3, "acd"));

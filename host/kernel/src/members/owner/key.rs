@@ -37,7 +37,7 @@ pub struct OwnerKey {
 }
 
 impl OwnerKey {
-    pub(crate) fn new(key: NodeId) -> Self {
+    pub fn new(key: NodeId) -> Self {
         Self { key, is_accepted: false, sequence: RequestSequence::default() }
     }
 }

@@ -59,7 +59,7 @@ fn rounds_alone_change_no_tag() {
     let mut world = cluster();
     let tags = |world: &World| {
         let state = &world.state;
-        (state.settings_tag(), state.policies_tag(), state.class_tag(&node("A")))
+        (state.settings_tag(), state.policies_tag(), state.member_tag(&node("A")))
     };
     let before = tags(&world);
     for _ in 0..5 {
@@ -72,12 +72,12 @@ fn rounds_alone_change_no_tag() {
 fn policies_and_classes_have_separate_tags() {
     let mut world = cluster();
     let (settings, policies, class) =
-        (world.state.settings_tag(), world.state.policies_tag(), world.state.class_tag(&node("A")).unwrap());
+        (world.state.settings_tag(), world.state.policies_tag(), world.state.member_tag(&node("A")).unwrap());
     let set_class = |class| Operation::SetClass { node: node("A"), class };
     assert_eq!(decide(&mut world, settings, set_class(2)).reply, Err(Rejection::Changed { tag: class }));
     assert!(decide(&mut world, class, set_class(2)).reply.is_ok());
     assert_eq!((world.state.settings_tag(), world.state.policies_tag()), (settings, policies));
-    let current = world.state.class_tag(&node("A")).unwrap();
+    let current = world.state.member_tag(&node("A")).unwrap();
     assert_eq!(decide(&mut world, class, set_class(3)).reply, Err(Rejection::Changed { tag: current }));
     assert_eq!(world.state.members[&node("A")].profile.class, 2);
 

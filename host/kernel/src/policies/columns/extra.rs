@@ -2,14 +2,16 @@
 
 use alloc::vec::Vec;
 
-use crate::Seat;
-use crate::checks::result::CheckResult;
-use crate::policies::decide::presence;
+use super::labels::{Groups, LabelColumn};
+use crate::checks::result::{CheckOutcome, CheckResult};
+use crate::members::Member;
+use crate::policies::decide::{Description, presence};
 use crate::round::{Presence, Report, rtt_us};
+use crate::{FeatureLevel, Seat, State};
 
 /// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
 /// other column is rejected at admission.
-pub const EXTRA: [(&str, &str); 9] = [
+pub const EXTRA: [(&str, &str); 14] = [
     ("observer.N.presence", "presence that the super on seat N observed: 0 down, 1 up, 2 unknown"),
     ("observer.N.rtt-us", "lowest round trip that the super on seat N measured, µs; 0 = none"),
     ("check.result", "merged result of the checks: 0 failed, 1 passed, 2 unknown"),
@@ -19,19 +21,35 @@ pub const EXTRA: [(&str, &str); 9] = [
     ("observer.N.check-result", "result of the check by the super on seat N: 0 failed, 1 passed, 2 unknown"),
     ("observer.N.check-value", "value of the check by the super on seat N; 0 = none"),
     ("member.listed", "1 for a listed member, which has no follower and so neither a round trip nor data; else 0"),
+    ("member.response-us", "round trip of a follower, or duration of a listed member's passed check, µs; 0 = none"),
+    ("member.owner", "the same number for members with the same owner key; 0 = none"),
+    ("member.away-ms", "time for which the member was switched off since it first joined, ms"),
+    ("label.KEY", "the same number for members with the same value of that label; 0 = none"),
+    ("label.KEY=VALUES", "1 if the label has one of the values; each further list after a `;` gets the next bit"),
 ];
 
+/// An extra column.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Extra {
+    Observed(Observed),
+    Listed,
+    Owner,
+    AwayMs,
+    Label(LabelColumn),
+}
+
+/// A column with observations of the round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Extra {
+pub enum Observed {
     Presence(Seat),
     RttUs(Seat),
-    Listed,
+    ResponseUs,
     /// A part of one super's check, or without a seat of the merged result.
     Check(Option<Seat>, CheckPart),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CheckPart {
+pub enum CheckPart {
     Outcome,
     Reason,
     Value,
@@ -39,9 +57,55 @@ enum CheckPart {
 }
 
 impl Extra {
+    pub fn parse(name: &str) -> Option<Self> {
+        match name {
+            "member.listed" => Some(Self::Listed),
+            "member.owner" => Some(Self::Owner),
+            "member.away-ms" => Some(Self::AwayMs),
+            _ => Observed::parse(name).map(Self::Observed).or_else(|| LabelColumn::parse(name).map(Self::Label)),
+        }
+    }
+
+    /// The feature level below which no policy may request the column, because some supers could not fill it.
+    const fn level(&self) -> FeatureLevel {
+        match self {
+            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => FeatureLevel::EIGHT,
+            Self::Observed(_) | Self::Listed => FeatureLevel(0),
+        }
+    }
+
+    fn values(&self, state: &State, report: &Report) -> Vec<i64> {
+        let members = state.queued().map(|(_, member)| member);
+        match self {
+            Self::Observed(observed) => observed.values(report),
+            Self::Listed => (0..report.len()).map(|at| report.is_listed(at).into()).collect(),
+            Self::Owner => {
+                let keys: Vec<_> = members.map(Member::owner_key).collect();
+                let mut owners = Groups::default();
+                keys.into_iter().map(|key| key.map_or(0, |key| owners.number_of(key))).collect()
+            }
+            Self::AwayMs => members.map(|member| i64::try_from(state.away_ms(member)).unwrap_or(i64::MAX)).collect(),
+            Self::Label(column) => column.values(&members.map(|member| member.label(&column.key)).collect::<Vec<_>>()),
+        }
+    }
+}
+
+impl Description {
+    /// The extra columns that the policy requests.
+    pub fn columns(&self) -> impl Iterator<Item = Extra> {
+        self.extra.iter().filter_map(|name| Extra::parse(name))
+    }
+
+    /// The feature level that these columns need.
+    pub fn level_of_columns(&self) -> FeatureLevel {
+        self.columns().map(|column| column.level()).max().unwrap_or_default()
+    }
+}
+
+impl Observed {
     fn parse(name: &str) -> Option<Self> {
-        if name == "member.listed" {
-            return Some(Self::Listed);
+        if name == "member.response-us" {
+            return Some(Self::ResponseUs);
         }
         if let Some(part) = name.strip_prefix("check.") {
             let part = match part {
@@ -74,7 +138,11 @@ impl Extra {
                 let (pinged, answered) = report.contacts(at);
                 seat.is_in(pinged).then(|| observed_presence(report, seat, at, seat.is_in(answered)).code().into())
             }
-            Self::Listed => Some(report.is_listed(at).into()),
+            Self::ResponseUs if report.is_listed(at) => {
+                let result = report.checks.as_deref()?.result(at)?;
+                (result.verdict.outcome == CheckOutcome::Passed).then(|| result.duration_us.into())
+            }
+            Self::ResponseUs => Some(report.rtt_us(at).into()),
             Self::RttUs(seat) => {
                 let seat = report.seats.iter().find(|row| row.seat == seat)?;
                 seat.rtt.get(at).map(|code| rtt_us(*code).into())
@@ -93,7 +161,15 @@ impl Extra {
         }
     }
 
-    fn missing(self) -> i64 {
+    /// In a suspect round, members that are not up have no observations.
+    fn values(self, report: &Report) -> Vec<i64> {
+        let suspect = report.guard_result.is_suspect();
+        let visible = |at: usize| self.value(report, at).filter(|_| !suspect || report.presence(at) == Presence::Up);
+        (0..report.len()).map(|at| visible(at).unwrap_or_else(|| self.missing())).collect()
+    }
+
+    /// The value for a member without an observation.
+    pub fn missing(self) -> i64 {
         let is_code = matches!(self, Self::Presence(_) | Self::Check(_, CheckPart::Outcome));
         if is_code { presence::UNKNOWN.into() } else { 0 }
     }
@@ -115,11 +191,7 @@ pub fn is_extra(name: &str) -> bool {
     Extra::parse(name).is_some()
 }
 
-/// In a suspect round, members that are not up have no observations.
-pub(super) fn extra_column(name: &str, report: &Report) -> Vec<i64> {
+pub(super) fn extra_column(name: &str, state: &State, report: &Report) -> Vec<i64> {
     // Admission rejects all other names.
-    let Some(extra) = Extra::parse(name) else { return alloc::vec![0; report.len()] };
-    let suspect = report.guard_result.is_suspect() && extra != Extra::Listed;
-    let visible = |at: usize| extra.value(report, at).filter(|_| !suspect || report.presence(at) == Presence::Up);
-    (0..report.len()).map(|at| visible(at).unwrap_or_else(|| extra.missing())).collect()
+    Extra::parse(name).map_or_else(|| alloc::vec![0; report.len()], |extra| extra.values(state, report))
 }

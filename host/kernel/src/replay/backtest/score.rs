@@ -248,14 +248,15 @@ impl Score {
         let soon_until_ms = moved.now_ms.saturating_add(self.soon_ms);
         let Some(at) = state.members.get(&moved.node).map(|member| self.position(&moved.node, member)) else { return };
         let (Some(row), Some(awaited)) = (self.rows.get_mut(at), self.awaited.get_mut(at)) else { return };
-        match moved.to {
+        let imposed = state.imposed_by(moved);
+        match imposed {
             Standing::Warned => row.warnings += 1,
             Standing::Suspended => row.suspensions.total += 1,
             Standing::Banned => row.bans.total += 1,
             Standing::Good | Standing::Probation => {}
         }
         if moved.to.is_excluded() {
-            row.open.push((moved.to, soon_until_ms));
+            row.open.push((imposed, soon_until_ms));
             *awaited = Awaited::Any;
         }
     }

@@ -154,6 +154,7 @@ impl Comparison<'_> {
             policy_usage: _,
             pool_renewal: _,
             usual_times: _,
+            away_clock_ms: _,
             statement: _,
             // These follow from the members, the accounts, the policies and the batches.
             next_number: _,
@@ -263,6 +264,7 @@ impl Comparison<'_> {
             held_by: _,
             held_at: _,
             pending_ban: _,
+            serves_ban: _,
             // These are observations of the lost rounds.
             queue_state: _,
             age: _,
@@ -278,6 +280,7 @@ impl Comparison<'_> {
             is_unseen_since_outage: _,
             last_seen: _,
             passed_by: _,
+            away: _,
         } = then;
         let points = earned.minus(now.map_or(Points::ZERO, |member| member.hot.earned));
         if points > Points::ZERO {

@@ -39,6 +39,7 @@ const BUILTINS = {
     "solana-tvc": "more for faster answers",
     "ripe-atlas": "points by connected time",
     "network-share": "one reward for each network",
+    "owner-cap": "a limit for each owner",
     "rpc-lag": "points by block height",
   },
   ban: {

@@ -9,6 +9,7 @@ use commands::failure::Failure;
 use commands::options::values::require_round_slot;
 use config::builtin;
 use kernel::policies::PolicyRow;
+use kernel::policies::columns::{Extra, Observed};
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::{Digest, RoundId, Settings, State};
 use parking_lot::Mutex;
@@ -41,7 +42,11 @@ impl Candidate {
 
     /// Whether it requests an extra column with results of checks.
     pub fn reads_checks(&self) -> bool {
-        self.row.description.extra.iter().any(|name| name.starts_with("check.") || name.contains(".check-"))
+        self.row.description.columns().any(|column| matches!(column, Extra::Observed(Observed::Check(..))))
+    }
+
+    pub fn reads_labels_or_owners(&self) -> bool {
+        self.row.description.columns().any(|column| matches!(column, Extra::Label(_) | Extra::Owner))
     }
 
     pub fn json(&self) -> Value {

@@ -1,0 +1,67 @@
+//! A policy's ban of a listed member.
+
+use super::*;
+use crate::FeatureLevel;
+use crate::scripts::world::policy;
+
+/// The ban of `a` for six rounds has just begun. The policy keeps its misses, so it asks for the ban in every round.
+fn banned(level: FeatureLevel) -> World {
+    let mut world = World::with_checks_at(level, "enforce", "");
+    world.sync_letters("abcd");
+    world.stage("keeps:3,6", true).reply.unwrap();
+    world.operate("", Operation::Activate { slot: Slot::Ban, policy: policy("keeps:3,6"), round: None }).reply.unwrap();
+    world.check_listed(5, "");
+    world.check_listed(5, "a");
+    assert_eq!(standing(&world), Standing::Suspended);
+    world
+}
+
+fn standing(world: &World) -> Standing {
+    world.listed("a").hot.standing
+}
+
+#[test]
+fn a_ban_has_the_policys_length_and_ends_with_a_fresh_start() {
+    let mut world = banned(FeatureLevel::NEWEST);
+    assert_eq!(world.listed("a").hot.until, world.state.meta.settled.plus(6));
+    assert_eq!(world.listed("a").profile.reason, "too many misses");
+    world.check_listed(5, "");
+    assert_eq!((standing(&world), world.pool_names().as_str()), (Standing::Suspended, "bcd"));
+    world.check_listed(1, "");
+    assert_eq!((standing(&world), world.pool_names().as_str()), (Standing::Probation, "abcd"));
+    world.check_listed(10, "");
+    assert_eq!((standing(&world), world.listed("a").hot.strikes), (Standing::Good, 0));
+}
+
+#[test]
+fn a_dead_member_is_banned_once_and_returns_with_its_first_pass() {
+    let mut world = banned(FeatureLevel::NEWEST);
+    let until = world.listed("a").hot.until;
+    world.check_listed(20, "a");
+    assert_eq!((standing(&world), world.listed("a").hot.until), (Standing::Suspended, until));
+    world.check_listed(1, "");
+    assert_eq!(standing(&world), Standing::Probation);
+}
+
+#[test]
+fn leaving_the_list_does_not_end_a_ban_but_an_operator_can() {
+    let mut world = banned(FeatureLevel::NEWEST);
+    for letters in ["bcd", "abcd"] {
+        world.sync_letters(letters);
+        world.check_listed(2, "");
+    }
+    assert_eq!(world.listed("a").imposed_standing(), Standing::Banned);
+    world.operate("", Operation::LiftNodes(vec![key("a")])).reply.unwrap();
+    world.check_listed(3, "");
+    assert_eq!(world.listed("a").imposed_standing(), Standing::Good);
+}
+
+#[test]
+fn at_level_7_the_suspension_has_no_end_until_the_level_rises() {
+    let mut world = banned(FeatureLevel::SEVEN);
+    world.check_listed(20, "");
+    assert_eq!((standing(&world), world.listed("a").hot.until.0), (Standing::Suspended, 0));
+    world.raise_level(FeatureLevel::EIGHT);
+    world.check_listed(7, "");
+    assert_eq!(standing(&world), Standing::Probation);
+}

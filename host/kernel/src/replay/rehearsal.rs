@@ -1,0 +1,146 @@
+//! Calls a staged policy once, with the observations of the last round and the members as they are now. That shows a
+//! config which is valid, but does not fit this cluster.
+
+use alloc::vec::Vec;
+use core::fmt;
+
+use crate::base::format::pluralize;
+use crate::policies::columns::{DecisionInputs, Inputs};
+use crate::policies::decide::{Fault, Policy, Slot, presence};
+use crate::round::Report;
+use crate::{Digest, NodeId, Standing, State};
+
+/// The inputs that a policy would get if it were activated, and the last round were repeated.
+#[derive(Clone, Debug)]
+pub struct Rehearsal(Inputs);
+
+/// A result that the operator probably does not want.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Concern {
+    PaysNobody {
+        /// The members that were up, and could have been paid.
+        payable: usize,
+        /// A policy with memory may save the points for a later round.
+        has_memory: bool,
+    },
+    ExcludesMost {
+        excluded: usize,
+        members: usize,
+    },
+    Fails(Fault),
+}
+
+impl Rehearsal {
+    /// `order` has the keys of the report's members. `None` without members, or if the policy decides no rounds.
+    pub fn gather(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
+        let row = state.policies.get(&policy).filter(|row| Slot::OF_ROUNDS.contains(&row.slot))?;
+        if order.is_empty() || state.queue.is_empty() {
+            return None;
+        }
+        let mut copy = state.copy_for(row.slot);
+        copy.activate_candidate(row.slot, policy, row);
+        let mut report = Report { round: state.meta.settled.next(), ..report.reorder(order, &state.queue) };
+        // A ban policy is rarely called in a suspect round. Its answers are certain, so only the misses are left out.
+        if report.guard_result.is_suspect() {
+            report.guard_result.causes = 0;
+            report.presence.iter_mut().filter(|code| **code != presence::UP).for_each(|code| *code = presence::UNKNOWN);
+        }
+        let now_ms = state.meta.settled_ms.saturating_add(state.meta.settings.interval_ms);
+        DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(Self)
+    }
+
+    pub fn run(&self, policy: &dyn Policy) -> Option<Concern> {
+        let result = if self.0.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) };
+        // A timeout may come from this machine.
+        result.unwrap_or_else(|fault| fault.kind.is_deterministic().then_some(Concern::Fails(fault)))
+    }
+
+    fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
+        let count = |codes: &[u8]| codes.iter().filter(|code| is_excluded(**code)).count();
+        let members = &self.0.members;
+        let excluded = count(&self.0.judge(policy).result?.standing);
+        let is_alarming = excluded * 2 > members.len() && excluded > count(&members.standing);
+        Ok(is_alarming.then_some(Concern::ExcludesMost { excluded, members: members.len() }))
+    }
+
+    fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
+        let members = &self.0.members;
+        let mut payable = 0;
+        let rows = members.presence.iter().zip(&members.standing);
+        for ((seen, standing), points) in rows.zip(self.0.reward(policy).result?.points) {
+            if *seen != presence::UP || is_excluded(*standing) {
+                continue;
+            }
+            if points > 0 {
+                return Ok(None);
+            }
+            payable += 1;
+        }
+        Ok(Some(Concern::PaysNobody { payable, has_memory: policy.description().memory_bytes > 0 }))
+    }
+}
+
+fn is_excluded(standing: u8) -> bool {
+    Standing::from_policy(standing).is_some_and(Standing::is_excluded)
+}
+
+impl fmt::Display for Concern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("on this cluster's last round, the policy would ")?;
+        match self {
+            Self::PaysNobody { payable: 0, .. } => f.write_str(
+                "pay nobody, because no node could earn. A node must be up and not suspended, and one from a list \
+                 needs an owner",
+            ),
+            Self::PaysNobody { payable, has_memory } => {
+                write!(f, "pay nobody, although {} up. ", pluralize(payable, "node was", "nodes were"))?;
+                let check = if *has_memory { "Unless it saves points for a later round, check" } else { "Check" };
+                write!(f, "{check} that its config fits the nodes' labels, classes and checks")
+            }
+            Self::ExcludesMost { excluded, members } => write!(
+                f,
+                "suspend or ban {excluded} of {}, which would then get neither traffic nor pay. Check its limits, and \
+                 how it treats nodes that are new to it; --dry-run shows whom it would exclude",
+                pluralize(members, "node", "nodes")
+            ),
+            Self::Fails(fault) => write!(f, "fail: {fault}. Correct the policy or its config before you activate it"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::round::cause;
+    use crate::scripts::world::{SimulatedRound, World, node, policy};
+    use crate::testing::NativePolicy;
+    use crate::{Command, Settings};
+
+    fn concern(name: &str, down: &[&str], causes: u8) -> Option<Concern> {
+        let mut world = World::create(Settings::default(), &["flat", "strikes"]);
+        for member in ["A", "B", "C", "D"] {
+            world.apply(Command::Join(world.join(member))).reply.unwrap();
+        }
+        world.settle(&SimulatedRound::default());
+        world.stage(name, true).reply.unwrap();
+        let round = SimulatedRound { down: down.iter().copied().map(node).collect(), causes, ..Default::default() };
+        let rehearsal =
+            Rehearsal::gather(&world.state, policy(name), &world.settlement(&round).report, &world.state.queue);
+        rehearsal.unwrap().run(&NativePolicy::parse(name))
+    }
+
+    #[test]
+    fn a_policy_that_pays_nobody_is_a_concern() {
+        assert_eq!(concern("flat:0", &["A"], 0), Some(Concern::PaysNobody { payable: 3, has_memory: false }));
+        assert_eq!(concern("flat:1", &["A", "B", "C"], 0), None);
+    }
+
+    #[test]
+    fn a_policy_that_excludes_more_than_half_is_a_concern() {
+        assert_eq!(concern("row:1", &["A", "B"], 0), None);
+        assert_eq!(concern("row:1", &["A", "B", "C"], 0), Some(Concern::ExcludesMost { excluded: 3, members: 4 }));
+        assert_eq!(concern("row:1", &["A", "B", "C"], cause::MISSING), None);
+        assert_eq!(concern("keeps:0", &[], cause::LAG), Some(Concern::ExcludesMost { excluded: 4, members: 4 }));
+        assert!(matches!(concern("broken-ban", &[], 0), Some(Concern::Fails(_))));
+    }
+}

@@ -1,0 +1,92 @@
+//! The conditions on labels. The host tests them: each key has one column, with a bit for each list of values.
+
+use std::fmt;
+
+use pingward_sdk::check::excerpt;
+use pingward_sdk::config::Value;
+use pingward_sdk::extra;
+
+/// The most keys in a table. With the other columns, they stay within the host's limit.
+pub(crate) const MAX_KEYS: usize = 8;
+
+/// A member's values in the columns.
+pub(crate) type Bits = [u32; MAX_KEYS];
+
+/// The condition that a label has one of some values.
+#[derive(Clone, Debug)]
+pub(crate) struct HasLabel {
+    key: String,
+    values: Vec<String>,
+    column: usize,
+    bit: usize,
+}
+
+impl HasLabel {
+    pub(crate) fn holds(&self, bits: &Bits) -> bool {
+        bits.get(self.column).is_some_and(|bits| bits >> self.bit & 1 == 1)
+    }
+
+    /// Makes this condition hold, if each member that meets `other` meets it too.
+    pub(crate) fn set_if_implied_by(&self, other: &Self, bits: &mut Bits) {
+        let is_own = |value: &String| self.values.iter().any(|own| own.eq_ignore_ascii_case(value));
+        if self.column == other.column
+            && other.values.iter().all(is_own)
+            && let Some(bits) = bits.get_mut(self.column)
+        {
+            *bits |= 1 << self.bit;
+        }
+    }
+}
+
+impl fmt::Display for HasLabel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the label {}={}", self.key, self.values.join(" or "))
+    }
+}
+
+/// Each key with its lists of values. A rule adds at most one list to a key, so they fit into 32 bits.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Columns(Vec<(String, Vec<String>)>);
+
+impl Columns {
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(key, lists)| extra::has_label(key, &lists.join(";")))
+    }
+
+    /// Reads the `labels` of a rule.
+    pub(crate) fn read(&mut self, labels: &Value) -> Result<Vec<HasLabel>, String> {
+        let Value::Object(entries) = labels else {
+            return Err("`labels` must be a table, such as {\"country\":\"NZ\"}".into());
+        };
+        entries.iter().map(|(key, value)| self.add(key, value)).collect()
+    }
+
+    fn add(&mut self, key: &str, value: &Value) -> Result<HasLabel, String> {
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
+        if !key.starts_with(|c: char| c.is_ascii_lowercase()) || !key.chars().all(is_allowed) {
+            return Err(format!("the label `{}` must begin with a letter, and have only a-z, 0-9 and _", excerpt(key)));
+        }
+        let values = values(value).filter(|values| !values.is_empty());
+        let values =
+            values.ok_or_else(|| format!("the label `{key}` needs a text such as \"NZ\", or a list of texts"))?;
+        let column = self.0.iter().position(|(known, _)| known == key).unwrap_or(self.0.len());
+        if column == self.0.len() && column < MAX_KEYS {
+            self.0.push((key.into(), Vec::new()));
+        }
+        let (_, lists) = self.0.get_mut(column).ok_or_else(|| format!("a table can read at most {MAX_KEYS} labels"))?;
+        lists.push(values.join(","));
+        Ok(HasLabel { key: key.into(), values, column, bit: lists.len() - 1 })
+    }
+}
+
+fn values(value: &Value) -> Option<Vec<String>> {
+    match value {
+        Value::Text(text) => {
+            Some(text.split([',', ';']).map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
+        }
+        Value::Whole(number) => Some(vec![number.to_string()]),
+        Value::Boolean(flag) => Some(vec![flag.to_string()]),
+        Value::List(items) => Some(items.iter().map(values).collect::<Option<Vec<_>>>()?.concat()),
+        Value::Null | Value::Negative(_) | Value::Fraction | Value::Object(_) => None,
+    }
+}
