@@ -4,20 +4,23 @@
 //! leader orders records into batches through the log ([`order`]). Validators judge a batch by the signing policy
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures
 //! seals the batch ([`seal`]). The set of signers is in [`validators`], [`collector`] selects the collector of the
-//! signatures, and a [`witness`] detects equivocation.
+//! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
 //!
 //! Invariant: the number and the records of a batch never change, so all honest validators compute the same root for an
 //! attempt, whichever super leads. A record is final only when a quorum of distinct validators has signed its batch.
 
+pub mod author_facts;
 mod authors;
 pub mod certificate;
 pub mod collector;
 pub mod order;
+pub mod owner_index;
 pub mod record;
 pub mod review;
 pub mod seal;
 pub mod sealed_batch;
 pub mod tree;
+pub mod usage;
 pub mod validators;
 pub mod witness;
 

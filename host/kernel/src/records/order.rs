@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::author_facts::AuthorFacts;
 use super::authors::Authors;
 use super::record::{Forward, Record};
 use super::seal::StoredSeal;
@@ -137,6 +138,9 @@ pub struct BatchContents {
     /// The forwards to which the records refer.
     #[n(1)]
     pub forwards: Vec<Forward>,
+    /// The facts for each record. `None` below feature level 8, and on validators if the policy does not read them.
+    #[n(2)]
+    pub authors: Option<Vec<AuthorFacts>>,
 }
 
 impl BatchContents {
@@ -289,6 +293,10 @@ impl State {
         let (Some(policy), false) = (self.slot(Slot::Signing).row.active, entries.is_empty()) else {
             return Ok(Reply::Ordered(results));
         };
+        // Records count under every policy, so that the counts are right when a quota is activated or backtested.
+        if self.has_level(FeatureLevel::EIGHT) {
+            contents.authors = Some(self.count_authors(&contents, fx));
+        }
         let batch = Batch {
             number,
             log_index: fx.index,
@@ -333,6 +341,7 @@ impl State {
     ) -> Result<Points, Rejection> {
         self.check_record(submitted, now_ms)?;
         self.check_records_open()?;
+        self.check_reserve(&submitted.record.author)?;
         let cost = fee(&self.meta.tariff, submitted.record.body().len());
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
@@ -372,18 +381,32 @@ impl State {
         if self.validators.set.is_empty() {
             return Err(Rejection::NoValidators);
         }
-        let (settings, index) = (&self.meta.settings, &self.record_index);
-        let full = |what: String| Err(Rejection::RecordsFull { what });
-        if index.pending.len() as u64 >= settings.pending_batches {
-            return full(format!("{} batches wait for signatures", index.pending.len()));
-        }
-        if index.pending_bytes >= settings.pending_bytes {
-            return full(format!("{} bytes of records wait for signatures", index.pending_bytes));
-        }
-        if index.digests.len() as u64 >= settings.digests {
-            return full(format!("{} records have not expired yet", index.digests.len()));
+        self.reached_limit(|limit| limit).map_or(Ok(()), |what| Err(Rejection::RecordsFull { what }))
+    }
+
+    /// A policy refuses a record only after it is ordered, so strangers could fill the cluster in spite of a quota.
+    /// Under a policy that knows authors, the last quarter of each limit is therefore for members and owners.
+    fn check_reserve(&self, author: &NodeId) -> Result<(), Rejection> {
+        let has_reserve = self.active(Slot::Signing).is_some_and(|(_, row)| row.description.reads_authors);
+        if has_reserve
+            && let Some(what) = self.reached_limit(|limit| limit - limit / 4)
+            && self.role_of(author).is_stranger()
+        {
+            return Err(Rejection::RecordsFull { what: format!("{what}, and the rest is for members and owners") });
         }
         Ok(())
+    }
+
+    /// Describes the first limit whose `share` is used up.
+    fn reached_limit(&self, share: fn(u64) -> u64) -> Option<String> {
+        let (settings, index) = (&self.meta.settings, &self.record_index);
+        let limits = [
+            (index.pending.len() as u64, settings.pending_batches, "batches wait for signatures"),
+            (index.pending_bytes, settings.pending_bytes, "bytes of records wait for signatures"),
+            (index.digests.len() as u64, settings.digests, "records have not expired yet"),
+        ];
+        let reached = limits.into_iter().find(|(used, limit, _)| *used >= share(*limit));
+        reached.map(|(used, _, what)| format!("{used} {what}"))
     }
 
     fn pay_fee(&mut self, author: NodeId, fee: Points, now_ms: u64, fx: &mut Effects) -> Result<(), Rejection> {

@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use super::author_facts::AuthorFacts;
 use super::certificate::Verdict;
 use super::order::{Batch, BatchContents};
 use crate::policies::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
@@ -28,6 +29,8 @@ pub struct ReviewedRecord<'a> {
     pub expires_ms: u64,
     /// The body to judge.
     pub body: &'a [u8],
+    /// May be `None` unless the policy [reads them](Description::reads_authors).
+    pub facts: Option<AuthorFacts>,
 }
 
 /// Further input of the signing policy, all of it from the log.
@@ -69,6 +72,7 @@ impl Batch {
 impl BatchContents {
     /// The records as the signing policy sees them. They must be those of `batch`, whose digests are used.
     pub fn reviewed(&self, batch: &Batch) -> Vec<ReviewedRecord<'_>> {
+        let mut facts = self.authors.iter().flatten().copied();
         (batch.first_sequence..)
             .zip(self.records.iter().zip(&batch.records))
             .map(|(sequence, (submitted, entry))| ReviewedRecord {
@@ -77,6 +81,7 @@ impl BatchContents {
                 digest: entry.digest,
                 expires_ms: submitted.expires_ms,
                 body: submitted.record.body(),
+                facts: facts.next(),
             })
             .collect()
     }
@@ -119,7 +124,8 @@ pub fn judge(policy: &dyn Policy, review: &Review<'_>) -> (Result<Vec<u16>, Faul
     (Ok(codes), fuel, log)
 }
 
-fn review_checked(policy: &dyn Policy, review: &Review<'_>) -> Evaluation<Vec<u16>> {
+/// Calls the policy once, and checks the shape of its answer.
+pub(crate) fn review_checked(policy: &dyn Policy, review: &Review<'_>) -> Evaluation<Vec<u16>> {
     let mut run = policy.review(review);
     run.result = run.result.and_then(|codes| {
         check_verdicts(&codes, review.records.len(), policy.description())?;
@@ -157,6 +163,7 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
         digest: Digest::of(body),
         expires_ms: context.ordered_ms + 60_000,
         body,
+        facts: Some(AuthorFacts::sample(at as u64)),
     };
     (context, SAMPLE.iter().enumerate().map(record).collect())
 }

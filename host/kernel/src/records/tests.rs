@@ -1,5 +1,6 @@
 //! Records, tested through the commands of a simulated cluster.
 
+mod author_facts;
 mod order;
 mod seal;
 mod validators;

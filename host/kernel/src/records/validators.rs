@@ -15,8 +15,8 @@ use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALID
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Genesis, NodeId, PolicyEventKind, Rejection, Reply,
-    RowWrite, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, Genesis, NodeId, PolicyEventKind,
+    Rejection, Reply, RowWrite, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -375,6 +375,9 @@ impl State {
         let batch = alloc::sync::Arc::new(batch.clone());
         fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
         fx.events.push(ClusterEvent::Ordered(batch));
+        if self.has_level(FeatureLevel::EIGHT) {
+            self.complete_author_facts(number, fx);
+        }
         let subject = ChangeSubject::BatchRetried { batch: number, attempt };
         decision.log_change(subject, from.to_string(), policy.to_string(), fx);
         Ok(Reply::Changed { count: 1 })

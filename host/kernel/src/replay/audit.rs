@@ -24,6 +24,7 @@ mod cosigner;
 mod settlement;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 
 pub use compare::StoredRows;
 pub use cosigner::{Checkpoint, Cosigner, OPEN_STATEMENTS};
@@ -202,6 +203,8 @@ pub struct Auditor {
     announced: Option<AnnouncedSettlement>,
     statements: VecDeque<Statement>,
     may_skip_policies: bool,
+    /// The last round that `totals` counts as skipped.
+    last_skipped: Option<RoundId>,
     totals: Totals,
 }
 
@@ -216,6 +219,7 @@ impl Auditor {
             announced: None,
             statements: VecDeque::new(),
             may_skip_policies: false,
+            last_skipped: None,
             totals: Totals::default(),
         }
     }
@@ -267,6 +271,7 @@ impl Auditor {
             return Err(self.here(Difference::new("next log index", index, format!("more than {}", meta.applied))));
         }
         self.check_announced(index, policies)?;
+        let wrong_verdict = if let Command::Seal(seal) = command { self.wrong_verdict(seal, policies)? } else { None };
         let outcome = self.state.apply(index, command);
         self.totals.count_command(command, &outcome, self.state.has_level(FeatureLevel::FIVE));
         let is_accepted = outcome.reply.is_ok();
@@ -282,6 +287,8 @@ impl Auditor {
             self.bases = VecDeque::from([Base::of(&self.state)]);
         } else if is_accepted && let Command::SealStatement(seal) = command {
             self.check_statement(&seal.signed.statement)?;
+        } else if is_accepted && let Some(found) = wrong_verdict {
+            return Err(found.at(self.state.meta.settled.next(), index));
         }
         Ok(outcome)
     }
@@ -302,7 +309,7 @@ impl Auditor {
             if !self.may_skip_policies {
                 return Err(Stop::PolicyUnavailable { round: settle.round, why });
             }
-            totals.skipped_rounds += 1;
+            totals.skipped_rounds += u64::from(self.last_skipped.replace(settle.round) != Some(settle.round));
         }
         (*is_checked, self.totals) = (true, totals);
         Ok(())

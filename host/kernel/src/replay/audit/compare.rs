@@ -140,6 +140,10 @@ fn states(recorded: &State, derived: &State) -> Compared {
     let [recorded_payouts, derived_payouts] = both.map(|state| state.payouts.values().collect::<Vec<_>>());
     list("payouts", &recorded_payouts, &derived_payouts, |_| None)?;
     fields("validators", &recorded.validators, &derived.validators)?;
+    for (key, _) in both.iter().flat_map(|state| state.usage.iter()) {
+        fields("count of an author's records", &recorded.usage.get(key), &derived.usage.get(key))
+            .map_err(|found| found.about(Some(&key.author)))?;
+    }
     for slot in Slot::ALL {
         let active =
             |state: &State| state.active(slot).map(|(digest, row)| (digest, row.component, row.config.clone()));

@@ -20,6 +20,7 @@ use crate::{Genesis, ProtocolVersion, Settings, Signature, Standing};
 mod cluster;
 mod listed;
 mod payouts;
+mod verdicts;
 
 use cluster::{Available, Cluster, signed_by, validator};
 

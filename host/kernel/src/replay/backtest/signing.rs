@@ -9,7 +9,7 @@ use crate::policies::decide::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
 use crate::records::review::{Review, judge, verdicts};
-use crate::{Command, Digest, LogIndex, NodeId, RowWrite, State};
+use crate::{Command, Digest, Effects, LogIndex, NodeId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
 const MAX_EXAMPLES: usize = 1_000;
@@ -26,6 +26,10 @@ pub struct PastBatch {
 impl PastBatch {
     /// Applies an entry of history. Returns the batch that it sealed, if any.
     pub fn replay(state: &mut State, index: LogIndex, command: &Command) -> Option<Self> {
+        // History from below feature level 8 has no facts about authors, so the backtest derives them.
+        for batch in state.record_index.pending.clone() {
+            state.complete_author_facts(batch, &mut Effects::default());
+        }
         // The seal removes the records from the state.
         let number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
         let contents = number.and_then(|number| state.contents.get(&number).cloned());

@@ -11,7 +11,8 @@ pub(super) struct Available(pub bool);
 
 impl Policies for Available {
     fn get(&mut self, _: &State, digest: Digest) -> Result<Box<dyn Policy>, Box<dyn core::error::Error>> {
-        let text = if digest == PolicyUpload::native(BAN).digest() { BAN } else { REWARD };
+        let text =
+            [BAN, "quota"].into_iter().find(|text| digest == PolicyUpload::native(text).digest()).unwrap_or(REWARD);
         if self.0 { Ok(Box::new(NativePolicy::parse(text))) } else { Err("no component".into()) }
     }
 }

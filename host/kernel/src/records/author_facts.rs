@@ -1,0 +1,120 @@
+//! What a signing policy may know about the author of a record. See `protocol.md#facts-about-authors`.
+//!
+//! Invariant: the facts of a record are fixed when it is ordered. They do not depend on when, how often or with which
+//! other records it is judged.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::order::{Batch, BatchContents};
+use super::usage::Usage;
+use crate::{Effects, NodeId, RowWrite, Standing, State};
+
+/// The facts about the author of one record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct AuthorFacts {
+    /// Whether the author's key is that of a member, in the queue or not.
+    #[n(0)]
+    pub is_member: bool,
+    /// Whether the author's key owns a member.
+    #[n(1)]
+    pub is_owner: bool,
+    /// A member's own standing, or the best one among an owner's members; `None` for a stranger.
+    #[n(2)]
+    pub standing: Option<Standing>,
+    /// The author's records of this day, before this record.
+    #[n(3)]
+    pub today: Usage,
+}
+
+impl AuthorFacts {
+    /// Whether the author is neither a member nor an owner.
+    pub const fn is_stranger(&self) -> bool {
+        !self.is_member && !self.is_owner
+    }
+
+    /// Made-up facts for self-tests and measurements. Any five consecutive numbers include each kind of author.
+    pub const fn sample(number: u64) -> Self {
+        let (is_member, is_owner, standing) = match number % 5 {
+            0 => (false, false, None),
+            1 => (true, false, Some(Standing::Good)),
+            2 => (false, true, Some(Standing::Probation)),
+            3 => (true, true, Some(Standing::Suspended)),
+            _ => (true, false, Some(Standing::Banned)),
+        };
+        Self { is_member, is_owner, standing, today: Usage { records: number, bytes: number.saturating_mul(256) } }
+    }
+}
+
+impl State {
+    /// Counts the records of a batch, and returns the facts for each.
+    pub(super) fn count_authors(&mut self, contents: &BatchContents, fx: &mut Effects) -> Vec<AuthorFacts> {
+        self.drop_old_usage(fx);
+        let mut authors = BTreeMap::new();
+        let mut all = Vec::with_capacity(contents.records.len());
+        for record in contents.records.iter().map(|submitted| &submitted.record) {
+            let (role, counter) = *authors.entry(record.author).or_insert_with(|| {
+                let role = self.role_of(&record.author);
+                (role, self.counter_of(record.author, role.is_stranger()))
+            });
+            let today = self.usage.add(counter, Usage::of_body(record.body()));
+            all.push(AuthorFacts { today, ..role });
+        }
+        fx.writes.extend(authors.into_values().map(|(_, counter)| self.usage.row(counter)));
+        all
+    }
+
+    /// Adds the facts to an open batch that was ordered below feature level 8. Its records count for the present day.
+    pub(crate) fn complete_author_facts(&mut self, batch: u64, fx: &mut Effects) {
+        let Some(old) = self.contents.get(&batch).filter(|contents| contents.authors.is_none()).cloned() else {
+            return;
+        };
+        let contents = Arc::new(BatchContents { authors: Some(self.count_authors(&old, fx)), ..(*old).clone() });
+        fx.writes.push(RowWrite::Contents(batch, Some(contents.clone())));
+        self.contents.insert(batch, contents);
+    }
+
+    /// The contents of an open batch as validators get them: with the facts only if its policy reads them.
+    pub fn contents_to_judge(&self, batch: &Batch) -> Option<BatchContents> {
+        let BatchContents { records, forwards, authors } = &**self.contents.get(&batch.number)?;
+        let is_read = self.policies.get(&batch.policy).is_some_and(|row| row.description.reads_authors);
+        let authors = authors.as_ref().filter(|_| is_read).cloned();
+        Some(BatchContents { records: records.clone(), forwards: forwards.clone(), authors })
+    }
+
+    /// The facts about a key, without its counts.
+    pub(super) fn role_of(&self, key: &NodeId) -> AuthorFacts {
+        let (own, best) = (self.member_standing(key), self.owner_standing(key));
+        AuthorFacts {
+            is_member: own.is_some(),
+            is_owner: best.is_some(),
+            standing: own.or(best),
+            today: Usage::default(),
+        }
+    }
+
+    /// `None` also for a member that is retired, expelled or dropped from its list, although its row still exists.
+    fn member_standing(&self, node: &NodeId) -> Option<Standing> {
+        let member = self.members.get(node)?;
+        let has_ended = member.retirement().is_some() || member.is_dropped() || self.check_key(node).is_err();
+        (!has_ended).then_some(member.hot.standing)
+    }
+
+    /// The best standing counts, so that one broken node does not exclude an owner of many.
+    fn owner_standing(&self, owner: &NodeId) -> Option<Standing> {
+        let standings = || self.owner_index.members_of(*owner).filter_map(|node| self.member_standing(node));
+        // An owner can have thousands of members, and the first one is usually good.
+        standings().find(|standing| *standing == Standing::Good).or_else(|| {
+            standings().min_by_key(|standing| match standing {
+                Standing::Good => 0,
+                Standing::Warned => 1,
+                Standing::Probation => 2,
+                Standing::Suspended => 3,
+                Standing::Banned => 4,
+            })
+        })
+    }
+}

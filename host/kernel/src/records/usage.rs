@@ -1,0 +1,139 @@
+//! Counts the records of each author in a day. See `protocol.md#facts-about-authors`.
+//!
+//! Keys are free, so a day has a limited number of counters for strangers, and further strangers share counters.
+//!
+//! Invariants: members and owners never share a counter, and a stranger's count is never too low.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::limits::{AUTHOR_COUNTERS, AUTHOR_COUNTERS_DROPPED, AUTHOR_DAY_MS};
+use crate::members::NodeTable;
+use crate::{Effects, NodeId, RowWrite, State};
+
+/// An amount of ordered records, whatever their verdicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Usage {
+    #[n(0)]
+    pub records: u64,
+    /// Bytes of their bodies.
+    #[n(1)]
+    pub bytes: u64,
+}
+
+impl Usage {
+    /// One record with this body.
+    pub const fn of_body(body: &[u8]) -> Self {
+        Self { records: 1, bytes: body.len() as u64 }
+    }
+
+    pub const fn plus(self, other: Self) -> Self {
+        Self { records: self.records.saturating_add(other.records), bytes: self.bytes.saturating_add(other.bytes) }
+    }
+}
+
+/// Identifies a counter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UsageKey {
+    /// Days since 1970, in UTC.
+    pub day: u64,
+    /// An author, or a placeholder for the strangers that share the counter.
+    pub author: NodeId,
+}
+
+impl UsageKey {
+    /// The counter for all strangers whose keys begin with the same two bytes. Nobody can sign with its placeholder.
+    const fn shared(self) -> Self {
+        let mut placeholder = [0xee; 32];
+        [placeholder[0], placeholder[1]] = [self.author.0[0], self.author.0[1]];
+        Self { author: NodeId(placeholder), ..self }
+    }
+}
+
+/// The counters of the present day, and those of other days that are not dropped yet.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct UsageTable {
+    days: BTreeMap<u64, NodeTable<Usage>>,
+}
+
+impl UsageTable {
+    pub fn get(&self, key: UsageKey) -> Option<Usage> {
+        self.days.get(&key.day)?.get(&key.author).copied()
+    }
+
+    /// All counters, in ascending order of key.
+    pub fn iter(&self) -> impl Iterator<Item = (UsageKey, Usage)> {
+        self.days
+            .iter()
+            .flat_map(|(&day, rows)| rows.iter().map(move |(&author, &usage)| (UsageKey { day, author }, usage)))
+    }
+
+    pub(crate) fn set(&mut self, key: UsageKey, usage: Option<Usage>) {
+        let rows = self.days.entry(key.day).or_default();
+        match usage {
+            Some(usage) => rows.insert(key.author, usage),
+            None => rows.remove(&key.author),
+        };
+        if rows.is_empty() {
+            self.days.remove(&key.day);
+        }
+    }
+
+    /// Raises a counter, and returns its earlier value.
+    pub(super) fn add(&mut self, key: UsageKey, more: Usage) -> Usage {
+        let before = self.get(key).unwrap_or_default();
+        self.set(key, Some(before.plus(more)));
+        before
+    }
+
+    pub(super) fn row(&self, key: UsageKey) -> RowWrite {
+        RowWrite::Usage(key, self.get(key))
+    }
+
+    fn counters(&self, day: u64) -> usize {
+        self.days.get(&day).map_or(0, NodeTable::len)
+    }
+}
+
+impl State {
+    const fn today(&self) -> u64 {
+        self.meta.stamp_ms / AUTHOR_DAY_MS
+    }
+
+    /// The counter for an author's next record. A full day stays full, so a stranger never leaves a shared counter.
+    pub(super) fn counter_of(&self, author: NodeId, is_stranger: bool) -> UsageKey {
+        let own = UsageKey { day: self.today(), author };
+        let is_full = self.usage.counters(own.day) >= AUTHOR_COUNTERS;
+        if is_stranger && is_full && self.usage.get(own).is_none() { own.shared() } else { own }
+    }
+
+    /// Gives a member's new key, or its new owner, at least the counts of the old one. Otherwise each change of keys
+    /// would renew the quota. The new key has signed the change, so nobody can use up another's quota this way.
+    pub(crate) fn inherit_usage(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+        let [old, new] = [old, new].map(|author| UsageKey { day: self.today(), author });
+        let Some(used) = self.usage.get(old) else { return };
+        let own = self.usage.get(new).unwrap_or_default();
+        self.usage.set(new, Some(Usage { records: own.records.max(used.records), bytes: own.bytes.max(used.bytes) }));
+        fx.writes.push(self.usage.row(new));
+        // A member can change its owner in every round, and must not leave a counter behind each time.
+        if self.usage.counters(old.day) > AUTHOR_COUNTERS && self.role_of(&old.author).is_stranger() {
+            self.usage.set(old, None);
+            self.usage.add(old.shared(), used);
+            fx.writes.extend([old, old.shared()].map(|key| self.usage.row(key)));
+        }
+    }
+
+    /// Drops some counters of other days. An earlier day stays while the cluster's time may still return to it.
+    pub(super) fn drop_old_usage(&mut self, fx: &mut Effects) {
+        let day_at = |offset_ms: i64| self.meta.stamp_ms.saturating_add_signed(offset_ms.min(0)) / AUTHOR_DAY_MS;
+        let is_needed = |day: u64| self.meta.possible_offsets_ms().any(|offset_ms| day_at(offset_ms) == day);
+        let days = self.usage.days.iter().filter(|(day, _)| !is_needed(**day));
+        let keys = days.flat_map(|(&day, rows)| rows.keys().map(move |&author| UsageKey { day, author }));
+        for key in keys.take(AUTHOR_COUNTERS_DROPPED).collect::<Vec<_>>() {
+            self.usage.set(key, None);
+            fx.writes.push(RowWrite::Usage(key, None));
+        }
+    }
+}
