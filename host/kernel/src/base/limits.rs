@@ -233,5 +233,11 @@ pub const VALIDATOR_SETS: usize = 256;
 pub const FORMER_VALIDATORS: usize = 1_024;
 /// Most old batches that are cleaned up with each new batch. It is more than one, so that a backlog shrinks.
 pub const BATCHES_DROPPED: usize = 4;
+/// The period in which the records of an author are counted. It begins at midnight UTC.
+pub const AUTHOR_DAY_MS: u64 = 24 * HOUR_MS;
+/// Once a day has this number of counters, only members and owners get one of their own.
+pub const AUTHOR_COUNTERS: usize = 65_536;
+/// Most counters of other days that are dropped with each new batch. It is more than a batch adds.
+pub const AUTHOR_COUNTERS_DROPPED: usize = 2 * FORWARD_RECORDS;
 
 const HOUR_MS: u64 = 3_600_000;

@@ -59,6 +59,7 @@ impl State {
         });
         self.payouts.values().for_each(|payout| add(&mut all, payout));
         self.attachments.iter().for_each(|(index, attachment)| add(&mut all, &(index, &**attachment)));
+        self.usage.iter().for_each(|(key, usage)| add(&mut all, &(key.day, key.author, usage)));
         all
     }
 

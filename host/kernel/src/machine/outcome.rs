@@ -22,6 +22,7 @@ use crate::points::payout::{Payout, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
+use crate::records::usage::{Usage, UsageKey};
 use crate::records::validators::Validators;
 use crate::round::Presence;
 use crate::settlement::grounds::BanRecord;
@@ -208,6 +209,8 @@ pub enum RowWrite {
     Batch(u64, Option<Arc<Batch>>),
     /// The records of an unsealed batch; `None` = the batch is sealed.
     Contents(u64, Option<Arc<BatchContents>>),
+    /// An author's records in a day; `None` = dropped.
+    Usage(UsageKey, Option<Usage>),
     /// An operator's request with an idempotency key, by its log index; `None` = dropped.
     Answered(LogIndex, Option<AnsweredRequest>),
     /// The summary of a payout, by its number. It is never dropped, and only a return changes it.

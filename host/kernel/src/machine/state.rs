@@ -29,6 +29,8 @@ use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::decide::{Slot, Tariff};
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
+use crate::records::owner_index::OwnerIndex;
+use crate::records::usage::UsageTable;
 use crate::records::validators::Validators;
 use crate::round::SeatRow;
 use crate::signed::forgery::Forgery;
@@ -265,6 +267,9 @@ pub struct State {
     pub contents: BTreeMap<u64, Arc<BatchContents>>,
     /// Indexes that are derived from the batches.
     pub record_index: RecordIndex,
+    /// The records of each author in a day; empty below [`FeatureLevel::EIGHT`].
+    pub usage: UsageTable,
+    pub owner_index: OwnerIndex,
     /// The latest requests with an idempotency key, by log index.
     pub answered_requests: BTreeMap<LogIndex, AnsweredRequest>,
     /// The summaries of all payouts, by number.
@@ -306,6 +311,7 @@ impl State {
         shared: &mut SharedRows,
     ) -> Outcome {
         let reply = command.and_then(|command| self.dispatch(command, &mut fx));
+        self.follow_owners(&mut fx);
         self.meta.applied = fx.index;
         self.store_blocks(&mut fx, shared);
         Outcome { reply, writes: fx.writes, events: fx.events }
@@ -350,6 +356,7 @@ impl State {
     /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call
     /// [`State::finish_loading`]. Rows of history change nothing.
     pub fn load(&mut self, row: RowWrite) {
+        self.owner_index.update(&row);
         match row {
             RowWrite::Meta(meta) => self.meta = *meta,
             RowWrite::Profile(node, Some(profile)) => {
@@ -389,6 +396,7 @@ impl State {
             RowWrite::Validators(validators) => self.validators = *validators,
             RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
             RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
+            RowWrite::Usage(key, usage) => self.usage.set(key, usage),
             RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
             RowWrite::Attachment(index, attachment) => set(&mut self.attachments, index, attachment),
             RowWrite::Payout(payout) => set(&mut self.payouts, payout.number, Some(*payout)),

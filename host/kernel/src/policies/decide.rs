@@ -12,10 +12,10 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::Settings;
 use crate::checks::exchange::{Reply, Request, Seed, Transport};
 use crate::checks::result::Verdict;
 use crate::records::review::Review;
+use crate::{FeatureLevel, Settings};
 
 mod call;
 mod check;
@@ -98,6 +98,16 @@ pub struct Description {
     /// How the host carries its checks; `None` unless it is for the slot `check`.
     #[n(6)]
     pub transport: Option<Transport>,
+    /// Whether it is a signing policy that gets the [facts about authors](crate::records::author_facts).
+    #[cbor(n(7), default, skip_if = "core::ops::Not::not")]
+    pub reads_authors: bool,
+}
+
+impl Description {
+    /// The feature level from which nodes can provide the policy's inputs.
+    pub const fn level(&self) -> FeatureLevel {
+        if self.reads_authors { FeatureLevel::EIGHT } else { FeatureLevel(0) }
+    }
 }
 
 /// Penalties for over-claims and fees for records. The reward policy returns them with each answer.

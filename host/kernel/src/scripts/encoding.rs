@@ -249,6 +249,7 @@ fn the_encoding_of_a_round_of_level_0_does_not_change() {
             | RowWrite::Validators(_)
             | RowWrite::Batch(..)
             | RowWrite::Contents(..)
+            | RowWrite::Usage(..)
             | RowWrite::Attachment(..)
             | RowWrite::Answered(..)
             | RowWrite::Payout(_)

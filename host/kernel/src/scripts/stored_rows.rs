@@ -14,6 +14,7 @@ use crate::points::payout::{Payout, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
+use crate::records::usage::{Usage, UsageKey};
 use crate::records::validators::Validators;
 use crate::{ChangeLogEntry, Digest, LogIndex, MemberNumber, Meta, NodeId, RowWrite, State};
 
@@ -33,6 +34,7 @@ pub(crate) struct StoredRows {
     validators: Option<Box<Validators>>,
     batches: BTreeMap<u64, std::sync::Arc<Batch>>,
     contents: BTreeMap<u64, std::sync::Arc<BatchContents>>,
+    usage: BTreeMap<UsageKey, Usage>,
     answered: BTreeMap<LogIndex, AnsweredRequest>,
     attachments: BTreeMap<LogIndex, std::sync::Arc<Attachment>>,
     payouts: BTreeMap<u32, Box<Payout>>,
@@ -57,6 +59,7 @@ impl StoredRows {
                 RowWrite::Validators(row) => self.validators = Some(row),
                 RowWrite::Batch(number, row) => put(&mut self.batches, number, row),
                 RowWrite::Contents(number, row) => put(&mut self.contents, number, row),
+                RowWrite::Usage(key, row) => put(&mut self.usage, key, row),
                 RowWrite::Answered(index, row) => put(&mut self.answered, index, row),
                 RowWrite::Attachment(index, row) => put(&mut self.attachments, index, row),
                 RowWrite::Payout(row) => {
@@ -116,6 +119,9 @@ impl StoredRows {
         for (number, row) in &self.contents {
             state.load(RowWrite::Contents(*number, Some(row.clone())));
         }
+        for (key, row) in &self.usage {
+            state.load(RowWrite::Usage(*key, Some(*row)));
+        }
         for (index, row) in &self.answered {
             state.load(RowWrite::Answered(*index, Some(row.clone())));
         }
@@ -166,6 +172,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
             RowWrite::Validators(row) => check_roundtrip(&**row),
             RowWrite::Batch(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Contents(_, row) => check_roundtrip(&row.as_deref().cloned()),
+            RowWrite::Usage(_, row) => check_roundtrip(row),
             RowWrite::Answered(_, row) => check_roundtrip(row),
             RowWrite::Attachment(_, row) => check_roundtrip(&row.as_deref().cloned()),
             RowWrite::Payout(row) => check_roundtrip(&**row),

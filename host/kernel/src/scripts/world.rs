@@ -209,6 +209,7 @@ impl World {
                 | RowWrite::Validators(_)
                 | RowWrite::Batch(..)
                 | RowWrite::Contents(..)
+                | RowWrite::Usage(..)
                 | RowWrite::Attachment(..)
                 | RowWrite::Answered(..)
                 | RowWrite::Payout(_)

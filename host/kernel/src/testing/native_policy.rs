@@ -9,6 +9,7 @@ use crate::checks::exchange::Transport;
 use crate::policies::decide::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, Members, Policy, Reward, Slot, Tariff, flag, presence,
 };
+use crate::records::review::Review;
 
 /// A native policy, parsed from its text.
 #[derive(Clone, Debug)]
@@ -36,6 +37,7 @@ impl NativePolicy {
             "keeps" | "clears" => (1, "all misses", vec!["too many misses"]),
             "row" => (0, "", vec!["too many misses in a row"]),
             "sign" => (0, "", vec!["too long", "not polite"]),
+            "quota" => (0, "", vec!["too many records"]),
             "check" => (0, "", vec!["answered {number}"]),
             "count" => (4, "count", vec!["counted"]),
             _ => (0, "", vec!["paid"]),
@@ -48,6 +50,7 @@ impl NativePolicy {
             reasons: reasons.into_iter().map(String::from).collect(),
             extra: Vec::new(),
             transport: (name == "check").then_some(Transport::Http),
+            reads_authors: name == "quota",
         };
         Self { name: name.into(), numbers, description }
     }
@@ -56,7 +59,7 @@ impl NativePolicy {
         match self.name.as_str() {
             "strikes" | "streak" | "careful-streak" | "tyrant" | "lenient" | "creep" | "broken-ban" | "odd-ban"
             | "keeps" | "clears" | "row" | "score" => Slot::Ban,
-            "sign" | "sign-all" => Slot::Signing,
+            "sign" | "sign-all" | "quota" => Slot::Signing,
             "check" => Slot::Check,
             _ => Slot::Reward,
         }
@@ -180,6 +183,12 @@ impl Policy for NativePolicy {
             judgement.reasons.push(reason);
         }
         Evaluation::native(Ok(judgement))
+    }
+
+    /// `quota:N` signs N records of each author in a day.
+    fn review(&self, review: &Review<'_>) -> Evaluation<Vec<u16>> {
+        let counts = review.records.iter().map(|record| record.facts.unwrap().today.records);
+        Evaluation::native(Ok(counts.map(|count| u16::from(count >= self.number(0, 2) as u64)).collect()))
     }
 
     /// `flat:POINTS,REASON` pays members that are up, and `all:POINTS` pays everybody. `tariff:BP,MIN` is `flat` with

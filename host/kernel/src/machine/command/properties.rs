@@ -46,7 +46,7 @@ impl Command {
             Self::OperateIf(conditional) => conditional.operate.operation.level(),
             Self::OperateOnce(once) => once.operate.operation.level().max(FeatureLevel::TWO),
             Self::Owner(request) => request.action.level(),
-            Self::Stage(stage) => stage.slot.level(),
+            Self::Stage(stage) => stage.slot.level().max(stage.description.level()),
             Self::SealStatement(_) => FeatureLevel::THREE,
             Self::Approve(approval) => approval.level(),
             Self::AdjustTime(_) => FeatureLevel::FIVE,

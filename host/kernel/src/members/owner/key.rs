@@ -244,6 +244,7 @@ impl State {
         fx.store_hot(number);
         self.members.insert(new, member);
         self.numbers.insert(number, new);
+        self.inherit_usage(old, new, fx);
         self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), fx);
         if self.key_status(&new).is_some() {
             self.set_key_status(new, None, fx);

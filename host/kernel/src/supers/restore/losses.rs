@@ -43,8 +43,11 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         network_groups: _,
         group_indexes: _,
         record_index: _,
+        owner_index: _,
         // The lost rounds count for no uptime.
         pasts: _,
+        // The lost records count for no quota.
+        usage: _,
         // A component matters only through its policy, and a sealed batch stays with the nodes that store it.
         components: _,
         uploads: _,
