@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::policies::decide::Slot;
+use kernel::records::usage::UsageKey;
 use kernel::{ClusterId, Command, Digest, Entry, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
 use redb::{Database, Durability, WriteTransaction};
 
@@ -12,7 +13,8 @@ use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
     answered, attachment, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner,
-    pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, validators, wallet,
+    pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, usage, validators,
+    wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -34,6 +36,7 @@ pub(crate) enum Row {
     Validators,
     Batch(u64),
     Contents(u64),
+    Usage(UsageKey),
     Answered(LogIndex),
     Attachment(LogIndex),
     Payout(u32),
@@ -200,6 +203,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         RowWrite::Validators(_) => Some(Row::Validators),
         RowWrite::Batch(number, _) => Some(Row::Batch(*number)),
         RowWrite::Contents(number, _) => Some(Row::Contents(*number)),
+        RowWrite::Usage(key, _) => Some(Row::Usage(*key)),
         RowWrite::Answered(index, _) => Some(Row::Answered(*index)),
         RowWrite::Attachment(index, _) => Some(Row::Attachment(*index)),
         RowWrite::Payout(row) => Some(Row::Payout(row.number)),
@@ -232,6 +236,7 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         RowWrite::Validators(row) => validators::write(transaction, row),
         RowWrite::Batch(number, row) => batch::write(transaction, *number, row.as_deref()),
         RowWrite::Contents(number, row) => contents::write(transaction, *number, row.as_deref()),
+        RowWrite::Usage(key, row) => usage::write(transaction, key, row.as_ref()),
         RowWrite::Answered(index, row) => answered::write(transaction, *index, row.as_ref()),
         RowWrite::Attachment(index, row) => attachment::write(transaction, *index, row.as_deref()),
         RowWrite::Payout(row) => payout::write(transaction, row),
@@ -279,6 +284,7 @@ fn write_history_row(
         | RowWrite::Validators(_)
         | RowWrite::Batch(..)
         | RowWrite::Contents(..)
+        | RowWrite::Usage(..)
         | RowWrite::Attachment(..)
         | RowWrite::Answered(..) => {}
     }

@@ -26,7 +26,7 @@ use crate::tables::{
     ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
     ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMBER_PRESENCE, MEMORY,
     META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES,
-    PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS,
+    PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS, USAGE,
     VALIDATORS, WALLETS,
 };
 
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 39] = [
+const TABLES: [Table; 40] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -90,6 +90,7 @@ const TABLES: [Table; 39] = [
     Table::Numbered(PRESENCE),
     Table::Numbered(MEMBER_PRESENCE),
     Table::Numbered(ATTACHMENTS),
+    Table::Named(USAGE),
 ];
 
 #[derive(Clone, Copy)]
@@ -234,6 +235,7 @@ impl Store {
         for table in [ANSWERED, PASTS, PAYOUTS, ATTACHMENTS] {
             each_u64_row(&reader, table, |key, value| hash_row(&mut digest, &key.to_be_bytes(), value))?;
         }
+        each_bytes_row(&reader, USAGE, |key, value| hash_row(&mut digest, key, value))?;
         Ok(digest.finish())
     }
 }

@@ -57,6 +57,8 @@ pub(crate) const PROFILE_UPDATES: U64Table = TableDefinition::new("62 profile up
 pub(crate) const PAYOUTS: U64Table = TableDefinition::new("63 payouts");
 /// Log index → `Attachment`.
 pub(crate) const ATTACHMENTS: U64Table = TableDefinition::new("73 attachments");
+/// Day since 1970, author → `Usage`.
+pub(crate) const USAGE: BytesTable = TableDefinition::new("74 usage");
 
 // History. These tables are read page by page.
 
@@ -175,7 +177,7 @@ const NUMBERED: [U64Table; 26] = [
     ATTACHMENTS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 16] = [
+const NAMED: [BytesTable; 17] = [
     PROFILES,
     WALLETS,
     POLICIES,
@@ -192,6 +194,7 @@ const NAMED: [BytesTable; 16] = [
     PAST_COMPONENTS,
     BANS,
     SUBTOTAL_POINTS,
+    USAGE,
 ];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.

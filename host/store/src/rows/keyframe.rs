@@ -13,7 +13,7 @@ use crate::rows::pack::{self, Packer};
 use crate::rows::{decode, each_bytes_row, each_u64_row, encode, key32, load_all, meta, pieces};
 use crate::tables::{
     ANSWERED, ATTACHMENTS, BATCHES, BytesTable, COMPONENTS, CONTENTS, HOT, KEYFRAME_PIECES, KEYFRAMES, MEMORY, META,
-    PASTS, PAYOUTS, POLICIES, PROFILES, SLOTS, U64Table, UPLOADS, VALIDATORS, WALLETS, create_all,
+    PASTS, PAYOUTS, POLICIES, PROFILES, SLOTS, U64Table, UPLOADS, USAGE, VALIDATORS, WALLETS, create_all,
 };
 use crate::{Disk, FileKind};
 
@@ -28,7 +28,7 @@ const U64_TABLES: [U64Table; 11] =
     [META, HOT, SLOTS, MEMORY, VALIDATORS, BATCHES, CONTENTS, ANSWERED, PASTS, PAYOUTS, ATTACHMENTS];
 /// Tables with byte strings as keys. Keyframes store positions in this list, so add new tables only at the end. Of
 /// components, they store only the keys.
-const BYTES_TABLES: [BytesTable; 5] = [PROFILES, WALLETS, POLICIES, UPLOADS, COMPONENTS];
+const BYTES_TABLES: [BytesTable; 6] = [PROFILES, WALLETS, POLICIES, UPLOADS, COMPONENTS, USAGE];
 /// Position of the components in [`BYTES_TABLES`].
 const COMPONENTS_POSITION: usize = 4;
 

@@ -20,6 +20,7 @@ pub(crate) mod profile;
 pub(crate) mod profile_updates;
 pub(crate) mod slot;
 pub(crate) mod upload;
+pub(crate) mod usage;
 pub(crate) mod validators;
 pub(crate) mod wallet;
 
@@ -71,6 +72,7 @@ pub(crate) fn load_all(reader: &ReadTransaction, take: &mut dyn FnMut(RowWrite))
     validators::load(reader, take)?;
     batch::load(reader, take)?;
     contents::load(reader, take)?;
+    usage::load(reader, take)?;
     payout::load(reader, take)?;
     attachment::load(reader, take)?;
     answered::load(reader, take)

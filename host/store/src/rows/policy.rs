@@ -51,6 +51,7 @@ mod tests {
                 reasons: draw.some(Draw::text),
                 extra: draw.some(Draw::text),
                 transport: None,
+                reads_authors: false,
             },
             ready_seats: draw.some(|draw| Seat(draw.below(8) as u8)),
             staged: RoundId(draw.number()),

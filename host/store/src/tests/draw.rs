@@ -84,6 +84,6 @@ impl Draw {
             payload: draw.text().into_bytes(),
             signature: draw.signature(),
         };
-        BatchContents { records: self.some(submitted), forwards: self.some(forward) }
+        BatchContents { records: self.some(submitted), forwards: self.some(forward), authors: None }
     }
 }

@@ -52,6 +52,7 @@ fn store_and_model() -> (Store, Model, Player) {
                     | RowWrite::Validators(_)
                     | RowWrite::Batch(..)
                     | RowWrite::Contents(..)
+                    | RowWrite::Usage(..)
                     | RowWrite::Payout(_)
                     | RowWrite::PayoutRows(..)
                     | RowWrite::Attachment(..)

@@ -87,7 +87,7 @@ fn random_batches(seed: u64, batches: u64) -> Vec<SealedBatch> {
 /// The contents of a batch before it was sealed.
 pub(super) fn contents(batch: &SealedBatch) -> BatchContents {
     let submitted = |record: &_| SubmittedRecord { record: Clone::clone(record), forward: 0, expires_ms: 5 };
-    BatchContents { records: batch.records.iter().map(submitted).collect(), forwards: Vec::new() }
+    BatchContents { records: batch.records.iter().map(submitted).collect(), forwards: Vec::new(), authors: None }
 }
 
 fn open(disk: &Disk) -> Records {
