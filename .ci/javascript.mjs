@@ -85,6 +85,10 @@ seen.CheckVerdict = fromContract('check/check.wit', 'verdict');
 seen.Tariff = fromContract('policy.wit', 'tariff');
 assert.equal(Object.keys(seen).length, 12);
 for (const [name, object] of Object.entries(seen)) assertType(name, object);
+const facts = fromContract('authors/authors.wit', 'author-facts', 1);
+assertType('AuthorFacts', facts);
+assert.deepEqual(new sdk.SubmittedRecord({ facts }, 0).facts, facts);
+assert.throws(() => seen.SubmittedRecord.facts, /needs `"authors": true`/);
 
 const json = (text, pointer) => new sdk.SubmittedRecord({ body: sdk.bytesOf(text) }, 0).json(pointer);
 const body = '{"kind":"nöte","a/b~":[1,null],"":true}';

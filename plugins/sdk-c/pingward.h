@@ -160,6 +160,20 @@ typedef struct {
 // Whether the body is valid UTF-8.
 bool pw_is_text(const pw_record *record);
 
+// The author of a record at the time when the record was ordered.
+typedef struct {
+    bool is_member;         // the key is that of a member, even an offline or banned one
+    bool is_owner;          // the key is the owner key of a member
+    int standing;           // a pw_standing: a member's own, or the best among an owner's members; else PW_NO_STANDING
+    uint64_t records_today; // its records since midnight UTC and before this one, signed or refused
+    uint64_t bytes_today;   // bytes of the bodies of those records
+} pw_author_facts;
+
+#define PW_NO_STANDING (-1)
+
+// The facts about a record's author. Needs `authors = true` in pingward.toml.
+pw_author_facts pw_author(const pw_record *record);
+
 // How the host carries a check.
 typedef enum { PW_HTTP = 0, PW_HTTPS = 1, PW_TCP = 2, PW_TLS = 3, PW_UDP = 4 } pw_transport;
 

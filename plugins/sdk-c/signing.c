@@ -3,19 +3,42 @@
 
 #include "internal.h"
 
-typedef exports_pingward_policy_signing_description_t description_t;
+#ifdef PINGWARD_AUTHORS
+#define SIGNING(name) exports_pingward_authors_signing_##name
 
-bool exports_pingward_policy_signing_describe(policy_string_t *config, description_t *description,
-                                              policy_string_t *error) {
+// The records of this call.
+static const SIGNING(record_t) *reviewed;
+
+pw_author_facts pw_author(const pw_record *record) {
+    const SIGNING(author_facts_t) *facts = &reviewed[record->index].facts;
+    return (pw_author_facts){
+        .is_member = facts->is_member,
+        .is_owner = facts->is_owner,
+        .standing = facts->standing.is_some ? facts->standing.val : PW_NO_STANDING,
+        .records_today = facts->records_today,
+        .bytes_today = facts->bytes_today,
+    };
+}
+#else
+#define SIGNING(name) exports_pingward_policy_signing_##name
+
+pw_author_facts pw_author(const pw_record *record) {
+    (void)record;
+    pw_fail("pw_author needs `authors = true` in pingward.toml");
+}
+#endif
+
+bool SIGNING(describe)(policy_string_t *config, SIGNING(description_t) *description, policy_string_t *error) {
     const char *wrong = pw_described(config, description);
     if (wrong) *error = pw_borrowed(wrong);
     return !wrong;
 }
 
-bool exports_pingward_policy_signing_review(policy_string_t *config,
-                                            exports_pingward_policy_signing_list_record_t *records,
-                                            exports_pingward_policy_signing_context_t *context,
-                                            policy_list_u16_t *codes, policy_string_t *error) {
+bool SIGNING(review)(policy_string_t *config, SIGNING(list_record_t) *records, SIGNING(context_t) *context,
+                     policy_list_u16_t *codes, policy_string_t *error) {
+#ifdef PINGWARD_AUTHORS
+    reviewed = records->ptr;
+#endif
     pingward_policy_types_description_t description;
     // Valid codes are 0 and those that `pw_reason` returned in `about`.
     const char *wrong = pw_described(config, &description);
@@ -29,7 +52,7 @@ bool exports_pingward_policy_signing_review(policy_string_t *config,
     };
     uint16_t *out = malloc(n * sizeof *out);
     for (uint32_t i = 0; i < n && !wrong; i++) {
-        const exports_pingward_policy_signing_record_t *from = &records->ptr[i];
+        const SIGNING(record_t) *from = &records->ptr[i];
         if (from->author.len != 32 || from->digest.len != 32) wrong = "author and digest have 32 bytes";
         pw_record record = {
             .index = i,

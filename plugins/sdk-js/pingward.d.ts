@@ -155,6 +155,20 @@ export interface Batch {
   setSize: number;
 }
 
+/** The author of a record at the time when the record was ordered. */
+export interface AuthorFacts {
+  /** The key is that of a member, even an offline or banned one. */
+  isMember: boolean;
+  /** The key is the owner key of a member. */
+  isOwner: boolean;
+  /** See {@link Standing}: a member's own, or the best among an owner's members; null for a stranger. */
+  standing: number | null;
+  /** The author's records since midnight UTC and before this one, signed or refused. */
+  recordsToday: number;
+  /** Bytes of the bodies of those records. */
+  bytesToday: number;
+}
+
 /** A record, as its author submitted it. */
 export class SubmittedRecord {
   private constructor();
@@ -165,6 +179,8 @@ export class SubmittedRecord {
   readonly digest: Uint8Array;
   readonly expiresMs: number;
   readonly body: Uint8Array;
+  /** Needs `"authors": true` in the section `pingward` of package.json. */
+  readonly facts: AuthorFacts;
   /** The value at a JSON pointer, such as `/kind`; undefined if there is none, or the body is not JSON. */
   json(pointer: string): unknown;
 }

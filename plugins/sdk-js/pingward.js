@@ -210,8 +210,10 @@ function parseJson(bytes) {
 /** A record, as its author submitted it. */
 export class SubmittedRecord {
   #parsed;
+  #facts;
 
-  constructor({ sequence, author, digest, expiresMs, body }, index) {
+  constructor({ sequence, author, digest, expiresMs, body, facts }, index) {
+    this.#facts = facts;
     /** Index in the batch. */
     this.index = index;
     /** Number of the record in the order of all records. */
@@ -224,6 +226,15 @@ export class SubmittedRecord {
     this.expiresMs = Number(expiresMs);
     /** A Uint8Array of 0 to 65,536 bytes. */
     this.body = body;
+  }
+
+  /** The author at the time when the record was ordered. `authors/authors.wit` describes the fields. */
+  get facts() {
+    if (this.#facts === undefined) refuse('record.facts needs `"authors": true` in the section `pingward` of package.json');
+    const { isMember, isOwner, standing, recordsToday, bytesToday } = this.#facts;
+    return {
+      isMember, isOwner, standing: standing ?? null, recordsToday: Number(recordsToday), bytesToday: Number(bytesToday),
+    };
   }
 
   /**

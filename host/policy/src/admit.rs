@@ -236,13 +236,23 @@ pub(crate) fn slots(engine: &Engine, component: &Component) -> Vec<(Slot, String
     exports
         .filter_map(|(name, _)| {
             let (interface, version) = name.split_once('@')?;
-            let slot = Slot::ALL.into_iter().find(|slot| contract::interface(*slot) == interface)?;
-            Some((slot, plain::shortened(version, 32)))
+            Some((contract::slot_of(interface)?, plain::shortened(version, 32)))
         })
         .collect()
 }
 
+/// Whether a component exports an interface, in any version.
+pub(crate) fn exports(engine: &Engine, component: &Component, interface: &str) -> bool {
+    let is_named = |name: &str| name.split_once('@').is_some_and(|(name, _)| name == interface);
+    component.component_type().exports(engine.wasmtime()).any(|(name, _)| is_named(name))
+}
+
 fn check_world(engine: &Engine, slot: Slot, component: &Component) -> Result<(), Findings> {
+    let (plain, authors) = (contract::interface(Slot::Signing), contract::AUTHORS_INTERFACE);
+    if exports(engine, component, plain) && exports(engine, component, authors) {
+        let hint = "export only one of them: validators of different releases would call different ones";
+        return Err(Findings::one("world", format!("it exports both `{plain}` and `{authors}`"), hint));
+    }
     let exported_slots = slots(engine, component);
     if exported_slots.iter().any(|(exported, _)| *exported == slot) {
         return Ok(());
@@ -379,7 +389,7 @@ fn check_description(slot: Slot, description: &Description, limits: &LimitSettin
     }
     if slot == Slot::Signing && description.memory_bytes != 0 {
         let message = format!("`memory-bytes` is {}, but a signing policy has no memory", description.memory_bytes);
-        finding(message, "set it to 0: a signing policy judges a record only by its content and its batch");
+        finding(message, "set it to 0; to count an author's records, use the facts of wit/authors/authors.wit");
     } else if description.memory_bytes > limits.state_bytes {
         let message = format!("`memory-bytes` is {}; the limit is {}", description.memory_bytes, limits.state_bytes);
         finding(message, "store less for each member, or raise `policy_limits.state_bytes` (up to 4,096)");

@@ -247,10 +247,20 @@ fn parse_slot(dir: &Path, manifest: &str, name: Option<&str>) -> Result<Slot, Bu
     })
 }
 
-/// Reads the package of checks, which lies beside the file `policy_wit`. `None` for the other slots, whose projects may
-/// not have it.
-fn read_check_wit(policy_wit: &Path, slot: Slot) -> Result<Option<String>, BuildError> {
-    (slot == Slot::Check).then(|| read(&policy_wit.with_file_name(contract::CHECK_WIT))).transpose()
+/// Reads the package with the policy's world, unless that is the file `policy_wit` itself. Older projects have no other
+/// package. `authors` is the manifest's key.
+fn read_world_wit(dir: &Path, policy_wit: &Path, slot: Slot, authors: bool) -> Result<Option<String>, BuildError> {
+    let wrong = |reason: &str| Err(BuildError::Manifest { dir: dir.to_path_buf(), reason: reason.into() });
+    let authors_wit = policy_wit.with_file_name(contract::AUTHORS_WIT);
+    match (slot, authors) {
+        (Slot::Signing, true) if authors_wit.exists() => read(&authors_wit).map(Some),
+        (Slot::Signing, true) => {
+            wrong("`authors` needs a newer SDK: replace the folder `pingward` with that of a new project")
+        }
+        (_, true) => wrong("`authors` is only for signing policies: remove it from the manifest"),
+        (Slot::Check, false) => read(&policy_wit.with_file_name(contract::CHECK_WIT)).map(Some),
+        (_, false) => Ok(None),
+    }
 }
 
 #[cfg(test)]
@@ -261,6 +271,15 @@ mod tests {
     fn a_device_is_not_read_as_source() {
         let error = read(Path::new("/dev/zero")).unwrap_err();
         assert_eq!(error.to_string(), "/dev/zero: this is not a file of at most 4194304 bytes");
+    }
+
+    #[test]
+    fn authors_need_a_signing_policy_and_an_sdk_that_has_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let read = |slot, authors| read_world_wit(folder.path(), &folder.path().join("policy.wit"), slot, authors);
+        assert_eq!(read(Slot::Signing, false).unwrap(), None);
+        assert!(read(Slot::Signing, true).unwrap_err().to_string().contains("needs a newer SDK"));
+        assert!(read(Slot::Ban, true).unwrap_err().to_string().contains("only for signing policies"));
     }
 
     #[test]

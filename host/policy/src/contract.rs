@@ -1,9 +1,14 @@
-//! The names of each slot in the contract. Checks have a package of their own, which imports `log` from the other.
+//! The names of each slot in the contract. Checks, and signing with facts about authors, have packages of their own,
+//! which import from `policy.wit`.
 
 use kernel::policies::decide::Slot;
 
 /// Path of the package of checks, relative to the folder that contains `policy.wit`.
 pub(crate) const CHECK_WIT: &str = "check/check.wit";
+/// The same for the package with facts about authors.
+pub(crate) const AUTHORS_WIT: &str = "authors/authors.wit";
+/// The interface that a signing policy exports in place of its slot's, to get facts about authors.
+pub(crate) const AUTHORS_INTERFACE: &str = "pingward:authors/signing";
 
 /// The interface that a policy for the slot exports, without a version.
 pub(crate) const fn interface(slot: Slot) -> &'static str {
@@ -15,8 +20,16 @@ pub(crate) const fn interface(slot: Slot) -> &'static str {
     }
 }
 
-pub(crate) fn world(slot: Slot) -> String {
-    format!("{slot}-policy")
+/// The slot that an exported interface fills.
+pub(crate) fn slot_of(name: &str) -> Option<Slot> {
+    if name == AUTHORS_INTERFACE {
+        return Some(Slot::Signing);
+    }
+    Slot::ALL.into_iter().find(|slot| interface(*slot) == name)
+}
+
+pub(crate) fn world(slot: Slot, reads_authors: bool) -> String {
+    if reads_authors { "author-policy".into() } else { format!("{slot}-policy") }
 }
 
 /// The file that defines the slot's world, for messages.
@@ -29,5 +42,5 @@ pub(crate) const fn file(slot: Slot) -> &'static str {
 
 /// Whether a name belongs to one of the contract's packages, or mentions one.
 pub(crate) fn is_named_in(name: &str) -> bool {
-    name.contains("pingward:policy/") || name.contains("pingward:check/")
+    name.contains("pingward:policy/") || name.contains("pingward:check/") || name.contains("pingward:authors/")
 }

@@ -4,9 +4,9 @@
 use kernel::checks::exchange::{Reply, Request, Transport};
 use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::policies::decide::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
-use kernel::records::review::{BatchContext, ReviewedRecord};
+use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 
-/// The worlds of `wit/policy.wit` and `wit/check/check.wit`.
+/// The worlds of the folder `wit`.
 #[allow(missing_docs, clippy::all, clippy::unwrap_used, unsafe_code, unused_qualifications, reason = "generated code")]
 pub(crate) mod worlds {
     pub(crate) mod reward {
@@ -32,6 +32,14 @@ pub(crate) mod worlds {
             with: { "pingward:policy/types": super::reward::pingward::policy::types },
         });
     }
+    pub(crate) mod authors {
+        wasmtime::component::bindgen!({
+            path: ["wit", "wit/authors"],
+            world: "pingward:authors/author-policy",
+            ownership: Borrowing { duplicate_if_necessary: true },
+            with: { "pingward:policy/types": super::reward::pingward::policy::types },
+        });
+    }
     pub(crate) mod check {
         wasmtime::component::bindgen!({
             path: ["wit", "wit/check"],
@@ -41,6 +49,7 @@ pub(crate) mod worlds {
     }
 }
 
+use worlds::authors::exports::pingward::authors::signing as authors;
 use worlds::ban::exports::pingward::policy::ban;
 use worlds::check::exports::pingward::check::check;
 use worlds::reward::exports::pingward::policy::reward;
@@ -94,6 +103,7 @@ pub(crate) fn description(description: types::Description) -> Description {
         reasons: description.reasons,
         extra: description.extra,
         transport: None,
+        reads_authors: false,
     }
 }
 
@@ -135,6 +145,30 @@ pub(crate) fn records<'a>(records: &'a [ReviewedRecord<'a>]) -> Vec<signing::Rec
 pub(crate) const fn context(context: BatchContext) -> signing::Context {
     let BatchContext { batch, round, ordered_ms, set_size } = context;
     signing::Context { batch, round, ordered_ms, set_size }
+}
+
+/// The inputs of a policy that reads the facts about authors; `None` if a record lacks them.
+pub(crate) fn batch_with_authors<'a>(review: &Review<'a>) -> Option<(Vec<authors::Record<'a>>, authors::Context)> {
+    let record = |record: &'a ReviewedRecord<'a>| {
+        let facts = record.facts?;
+        Some(authors::Record {
+            sequence: record.sequence,
+            author: &record.author.0,
+            digest: &record.digest.0,
+            expires_ms: record.expires_ms,
+            body: record.body,
+            facts: authors::AuthorFacts {
+                is_member: facts.is_member,
+                is_owner: facts.is_owner,
+                standing: facts.standing.map(|standing| standing.code()),
+                records_today: facts.today.records,
+                bytes_today: facts.today.bytes,
+            },
+        })
+    };
+    let BatchContext { batch, round, ordered_ms, set_size } = review.context;
+    let records = review.records.iter().map(record).collect::<Option<_>>()?;
+    Some((records, authors::Context { batch, round, ordered_ms, set_size }))
 }
 
 /// The result of a check's `describe`. Admission checks its texts.

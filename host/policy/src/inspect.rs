@@ -61,7 +61,8 @@ pub enum DescribeError {
 impl Inspection {
     /// The world of the contract that the component was built for.
     pub fn world(&self) -> Option<String> {
-        self.slot.map(contract::world)
+        let reads_authors = self.exports.iter().any(|name| name.starts_with(contract::AUTHORS_INTERFACE));
+        self.slot.map(|slot| contract::world(slot, reads_authors))
     }
 }
 
@@ -116,5 +117,6 @@ fn truncate_texts(description: Description) -> Description {
         reasons: texts(&description.reasons),
         extra: texts(&description.extra),
         transport: description.transport,
+        reads_authors: description.reads_authors,
     }
 }

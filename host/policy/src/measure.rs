@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use kernel::checks::exchange::{self, BATCH_BYTES, Reply, Seed};
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
+use kernel::records::author_facts::AuthorFacts;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
 use kernel::{Digest, NodeId, Settings};
 
@@ -109,6 +110,7 @@ pub fn measure_review(
         digest: Digest::of(&at.to_le_bytes()),
         expires_ms: ordered_ms + 60_000,
         body: &body,
+        facts: Some(AuthorFacts::sample(at.into())),
     };
     let records: Vec<ReviewedRecord<'_>> = (0..records).map(record).collect();
     let mut times = Times::begin();

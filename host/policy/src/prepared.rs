@@ -13,6 +13,8 @@ use kernel::policies::decide::{
 use kernel::records::review::Review;
 use wasmtime::component::{Component, Linker};
 
+use crate::admit::exports;
+use crate::contract::AUTHORS_INTERFACE;
 use crate::convert::{self, worlds};
 use crate::engine::Engine;
 use crate::sandbox::Guest;
@@ -36,6 +38,7 @@ enum World {
     Reward(worlds::reward::RewardPolicyPre<Guest>),
     Ban(worlds::ban::BanPolicyPre<Guest>),
     Signing(worlds::signing::SigningPolicyPre<Guest>),
+    SigningWithAuthors(worlds::authors::AuthorPolicyPre<Guest>),
     Check(worlds::check::CheckPolicyPre<Guest>),
 }
 
@@ -44,7 +47,7 @@ impl World {
         match self {
             Self::Reward(_) => Slot::Reward,
             Self::Ban(_) => Slot::Ban,
-            Self::Signing(_) => Slot::Signing,
+            Self::Signing(_) | Self::SigningWithAuthors(_) => Slot::Signing,
             Self::Check(_) => Slot::Check,
         }
     }
@@ -62,6 +65,9 @@ impl Program {
         let world = match slot {
             Slot::Reward => World::Reward(worlds::reward::RewardPolicyPre::new(linked)?),
             Slot::Ban => World::Ban(worlds::ban::BanPolicyPre::new(linked)?),
+            Slot::Signing if exports(engine, component, AUTHORS_INTERFACE) => {
+                World::SigningWithAuthors(worlds::authors::AuthorPolicyPre::new(linked)?)
+            }
             Slot::Signing => World::Signing(worlds::signing::SigningPolicyPre::new(linked)?),
             Slot::Check => World::Check(worlds::check::CheckPolicyPre::new(linked)?),
         };
@@ -74,6 +80,7 @@ impl Program {
             World::Reward(world) => world.instantiate(store).map(|_| Ok(())),
             World::Ban(world) => world.instantiate(store).map(|_| Ok(())),
             World::Signing(world) => world.instantiate(store).map(|_| Ok(())),
+            World::SigningWithAuthors(world) => world.instantiate(store).map(|_| Ok(())),
             World::Check(world) => world.instantiate(store).map(|_| Ok(())),
         })
     }
@@ -91,13 +98,17 @@ impl Program {
                 World::Signing(world) => {
                     world.instantiate(&mut *store)?.pingward_policy_signing().call_describe(store, config)?
                 }
+                World::SigningWithAuthors(world) => {
+                    world.instantiate(&mut *store)?.pingward_authors_signing().call_describe(store, config)?
+                }
                 World::Check(world) => {
                     let instance = world.instantiate(&mut *store)?;
                     let description = instance.pingward_check_check().call_describe(store, config)?;
                     return Ok(description.map(convert::check_description));
                 }
             };
-            Ok(description.map(convert::description).map(Ok))
+            let reads_authors = matches!(self.world, World::SigningWithAuthors(_));
+            Ok(description.map(|description| Ok(Description { reads_authors, ..convert::description(description) })))
         }))
     }
 
@@ -124,6 +135,18 @@ impl Program {
     }
 
     fn review(&self, review: &Review<'_>, limits: &PolicyLimits) -> Evaluation<Vec<u16>> {
+        if let World::SigningWithAuthors(world) = &self.world {
+            let Some((records, context)) = convert::batch_with_authors(review) else {
+                return Evaluation::native(Err(Fault::new(
+                    FaultKind::NotPrepared,
+                    "the facts about authors are missing",
+                )));
+            };
+            return self.engine.run(limits, |store| {
+                let instance = world.instantiate(&mut *store)?;
+                instance.pingward_authors_signing().call_review(store, review.config, &records, context)
+            });
+        }
         let World::Signing(world) = &self.world else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
             let records = convert::records(review.records);

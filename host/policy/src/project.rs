@@ -11,7 +11,7 @@ use kernel::policies::decide::Slot;
 use toml::Table;
 
 use crate::build::Language;
-use crate::contract::CHECK_WIT;
+use crate::contract::{AUTHORS_WIT, CHECK_WIT};
 
 /// The lock file of a new project: the package versions that pingward was tested with. cargo removes the entries that
 /// the project does not use.
@@ -33,7 +33,8 @@ const SDK_MANIFEST: (&str, &str) = ("plugins/sdk/Cargo.toml", include_str!("../e
 /// dependencies, so the built-in policies would get new digests, and every upgraded cluster would swap its policies.
 const SDK_BINDINGS: (&str, &str) = ("plugins/sdk/src/bindings.rs", include_str!("../embedded/bindings.rs.txt"));
 /// The other sources of the Rust SDK.
-const SDK_FILES: [(&str, &str); 21] = files![
+const SDK_FILES: [(&str, &str); 22] = files![
+    "plugins/sdk/src/authors.rs",
     "plugins/sdk/src/check.rs",
     "plugins/sdk/src/check/exchange.rs",
     "plugins/sdk/src/check/export.rs",
@@ -58,8 +59,11 @@ const SDK_FILES: [(&str, &str); 21] = files![
     "plugins/sdk/src/wellformed.rs",
 ];
 /// The contract, with paths relative to its folder.
-const WIT_FILES: [(&str, &str); 2] =
-    [("policy.wit", include_str!("../wit/policy.wit")), (CHECK_WIT, include_str!("../wit/check/check.wit"))];
+const WIT_FILES: [(&str, &str); 3] = [
+    ("policy.wit", include_str!("../wit/policy.wit")),
+    (CHECK_WIT, include_str!("../wit/check/check.wit")),
+    (AUTHORS_WIT, include_str!("../wit/authors/authors.wit")),
+];
 
 /// Files of the C SDK.
 const C_FILES: [(&str, &str); 12] = files![

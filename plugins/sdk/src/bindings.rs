@@ -64,6 +64,20 @@ pub mod check {
     });
 }
 
+pub mod authors {
+    wit_bindgen::generate!({
+        path: ["wit", "wit/authors"],
+        world: "pingward:authors/author-policy",
+        pub_export_macro: true,
+        export_macro_name: "export_world",
+        disable_custom_section_link_helpers: true,
+        with: {
+            "pingward:policy/types@1.0.0": crate::bindings::reward::pingward::policy::types,
+            "pingward:policy/log@1.0.0": crate::bindings::log,
+        },
+    });
+}
+
 pub use reward::pingward::policy::log;
 
 /// All record types of the contract's interfaces.

@@ -1,6 +1,6 @@
 //! Write a pingward policy in Rust. A policy is a type with a config and a function. The function maps the members of a
 //! round to decisions, or for a signing policy ([`SigningPolicy`]), the records of a batch to verdicts. The module
-//! [`check`] is for checks of the members' services.
+//! [`check`] is for checks of the members' services, and [`authors`] for signing policies that know the author.
 //!
 //! ```
 //! use pingward_sdk::{
@@ -60,6 +60,7 @@
     )
 )]
 #![warn(missing_docs)]
+pub mod authors;
 pub mod check;
 pub mod config;
 mod decision;

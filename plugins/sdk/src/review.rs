@@ -1,5 +1,6 @@
 //! The result of a signing policy.
 
+use crate::authors::AuthorFacts;
 use crate::{Reason, Reasons, Record, Records};
 
 /// The verdicts on the records of a batch.
@@ -14,6 +15,16 @@ impl Review {
     pub fn each<R: Reasons>(records: &Records<'_>, mut rule: impl FnMut(&Record<'_>) -> Result<(), R>) -> Self {
         let code = |record: Record<'_>| rule(&record).err().map_or(Reason::NONE, Reason::from).code();
         Self { codes: records.iter().map(code).collect() }
+    }
+
+    /// Like [`Review::each`], with the facts about each record's author.
+    pub fn each_with_author<R: Reasons>(
+        records: &Records<'_>,
+        authors: &[AuthorFacts],
+        mut rule: impl FnMut(&Record<'_>, &AuthorFacts) -> Result<(), R>,
+    ) -> Self {
+        let verdicts = records.iter().zip(authors).map(|(record, author)| rule(&record, author));
+        Self { codes: verdicts.map(|verdict| verdict.err().map_or(Reason::NONE, Reason::from).code()).collect() }
     }
 
     pub(crate) fn into_wit(self) -> Vec<u16> {

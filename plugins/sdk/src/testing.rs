@@ -23,9 +23,10 @@
 
 use std::cell::RefCell;
 
+use crate::authors::{AuthorFacts, AuthorPolicy};
 #[cfg(not(target_arch = "wasm32"))]
 pub use crate::check::trial::Trial;
-use crate::{BanPolicy, Policy, Presence, Reason, RewardPolicy, SigningPolicy, Standing, export, extra, flag, types};
+use crate::{BanPolicy, Policy, Presence, Reason, Records, RewardPolicy, SigningPolicy, Standing, export, extra, flag, types};
 
 thread_local! {
     pub(crate) static LOGGED: RefCell<Vec<(u8, String)>> = const { RefCell::new(Vec::new()) };
@@ -249,13 +250,31 @@ impl Batch {
     /// # Errors
     /// The policy's error, or a code without a text.
     pub fn review<P: SigningPolicy>(&self, config: &str) -> Result<Vec<String>, String> {
-        let reasons = describe::<P>(config)?.reasons;
-        let text = |code: u16| match usize::from(code).checked_sub(1) {
-            None => Ok(String::new()),
-            Some(at) => {
-                reasons.get(at).cloned().ok_or_else(|| format!("code {code}: there are {} texts", reasons.len()))
-            }
-        };
-        export::review::<P>(config, &self.records, &self.context)?.into_iter().map(text).collect()
+        reason_texts::<P>(config, export::review::<P>(config, &self.records, &self.context)?)
     }
+
+    /// Like [`Batch::review`], for a policy that knows authors. `author` has the facts of the first record, and its counts
+    /// rise with each further one.
+    ///
+    /// # Errors
+    /// The policy's error, or a code without a text.
+    pub fn review_by<P: AuthorPolicy>(&self, config: &str, mut author: AuthorFacts) -> Result<Vec<String>, String> {
+        let mut authors = Vec::new();
+        for record in &self.records {
+            authors.push(author);
+            author.records_today = author.records_today.saturating_add(1);
+            author.bytes_today = author.bytes_today.saturating_add(record.body.len() as u64);
+        }
+        let review = export::configured::<P>(config)?.review(&self.context, &Records::new(&self.records)?, &authors)?;
+        reason_texts::<P>(config, review.into_wit())
+    }
+}
+
+fn reason_texts<P: Policy>(config: &str, codes: Vec<u16>) -> Result<Vec<String>, String> {
+    let reasons = describe::<P>(config)?.reasons;
+    let text = |code: u16| match usize::from(code).checked_sub(1) {
+        None => Ok(String::new()),
+        Some(at) => reasons.get(at).cloned().ok_or_else(|| format!("code {code}: there are {} texts", reasons.len())),
+    };
+    codes.into_iter().map(text).collect()
 }

@@ -1,6 +1,8 @@
 //! A template for signing policies. It signs records with a text of at most `limit` bytes, and refuses all others.
 //!
 //! Change `review_one` and the tests below. `pingward policy build .` builds the component.
+//!
+//! For a quota, or to tell members from strangers, see the example in `pingward/plugins/sdk/src/authors.rs`.
 
 use pingward_sdk::{About, Config, Context, Policy, Record, Records, Review, SigningPolicy, reasons};
 

@@ -59,6 +59,18 @@ fn sdk_carries_every_column(folder: &Path, file: &str, source: &str) {
     run_ok(folder, &["policy", "test", "my-reward-rule/my-reward-rule.wasm"]);
 }
 
+/// Replaces the source of the signing policy with a quota, and runs the cases of `sign-quota`. `key` is inserted into the
+/// manifest after the slot.
+fn sdk_carries_every_fact_of_an_author(folder: &Path, (file, source): (&str, &str), (manifest, key): (&str, &str)) {
+    let project = folder.join("my-signing-rule");
+    let text = fs::read_to_string(project.join(manifest)).unwrap();
+    fs::write(project.join(manifest), text.replace("\"signing\"", &format!("\"signing\"{key}"))).unwrap();
+    fs::write(project.join(file), source).unwrap();
+    fs::copy(repository().join("plugins/sign-quota/cases.toml"), project.join("cases.toml")).unwrap();
+    run_ok(&project, &["policy", "build", "."]);
+    run_ok(&project, &["policy", "test", "my-signing-rule.wasm"]);
+}
+
 #[test]
 fn check_in_rust_passes_its_cases() {
     let folder = tempfile::tempdir().unwrap();
@@ -88,6 +100,8 @@ fn project_in_c_passes_its_cases_and_builds_reproducibly() {
     assert_eq!(first, project_passes_its_cases(&deeper, "c", &|_| {}));
     sdk_carries_every_field_of_a_check(folder.path(), "rule.c", include_str!("languages/echo.c"));
     sdk_carries_every_column(folder.path(), "rule.c", include_str!("languages/columns.c"));
+    let quota = ("rule.c", include_str!("languages/quota.c"));
+    sdk_carries_every_fact_of_an_author(folder.path(), quota, ("pingward.toml", "\nauthors = true"));
 
     let rule = folder.path().join("my-ban-rule/rule.c");
     let text = fs::read_to_string(&rule).unwrap();
@@ -112,6 +126,8 @@ fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
     assert!(built.iter().all(|component| component.len() < 2 << 20));
     sdk_carries_every_field_of_a_check(folder.path(), "rule.js", include_str!("languages/echo.js"));
     sdk_carries_every_column(folder.path(), "rule.js", include_str!("languages/columns.js"));
+    let quota = ("rule.js", include_str!("languages/quota.js"));
+    sdk_carries_every_fact_of_an_author(folder.path(), quota, ("package.json", r#", "authors": true"#));
 
     let rule = folder.path().join("my-ban-rule/rule.js");
     let text = fs::read_to_string(&rule).unwrap();

@@ -14,7 +14,7 @@ use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{
-    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, read_check_wit,
+    BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, read_world_wit,
 };
 use crate::contract;
 use crate::pack::{Label, pack};
@@ -38,6 +38,9 @@ struct Manifest {
     #[serde(default)]
     description: String,
     slot: String,
+    /// Whether a signing policy gets the facts about authors.
+    #[serde(default)]
+    authors: bool,
     /// Folder of the SDK.
     #[serde(default = "sdk")]
     sdk: PathBuf,
@@ -87,7 +90,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let sources = sources(dir)?;
     check_tools()?;
     let folder = create_build_dir(dir, options, "c")?;
-    for (name, bytes) in bindings(&dir.join(&manifest.wit), slot)?.iter() {
+    for (name, bytes) in bindings(dir, &manifest, slot)?.iter() {
         let path = folder.join(name);
         fs::write(&path, bytes).map_err(|source| BuildError::File { path, source })?;
     }
@@ -118,15 +121,16 @@ fn sources(dir: &Path) -> Result<Vec<String>, BuildError> {
 }
 
 /// Generates C bindings for the contract: `policy.h`, `policy.c` and an object file with the component's type.
-fn bindings(wit: &Path, slot: Slot) -> Result<Files, BuildError> {
+fn bindings(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Files, BuildError> {
+    let wit = &dir.join(&manifest.wit);
     let wrong = |error| BuildError::Manifest { dir: wit.to_path_buf(), reason: format!("{error:#}") };
     let text = read(wit)?;
     let mut resolve = Resolve::default();
     let mut package = resolve.push_str("policy.wit", &text).map_err(wrong)?;
-    if let Some(text) = read_check_wit(wit, slot)? {
-        package = resolve.push_str(contract::CHECK_WIT, &text).map_err(wrong)?;
+    if let Some(text) = read_world_wit(dir, wit, slot, manifest.authors)? {
+        package = resolve.push_str(&format!("{slot}.wit"), &text).map_err(wrong)?;
     }
-    let world = resolve.select_world(&[package], Some(&contract::world(slot))).map_err(wrong)?;
+    let world = resolve.select_world(&[package], Some(&contract::world(slot, manifest.authors))).map_err(wrong)?;
     let mut files = Files::default();
     let options = wit_bindgen_c::Opts { rename_world: Some("policy".into()), ..wit_bindgen_c::Opts::default() };
     options.build().generate(&mut resolve, world, &mut files).map_err(wrong)?;
@@ -177,6 +181,9 @@ fn compile(
     command.arg(format!("-DPINGWARD_VERSION=\"{}\"", manifest.version));
     if slot == Slot::Check {
         command.arg("-DPINGWARD_CHECK");
+    }
+    if manifest.authors {
+        command.arg("-DPINGWARD_AUTHORS");
     }
     command.arg("-isystem").arg(sdk.join("include")).arg("-I").arg(sdk).arg("-I").arg(folder);
     // Place the stack first in memory: a stack overflow then traps instead of overwriting data.

@@ -16,7 +16,7 @@ use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
-use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_check_wit};
+use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_world_wit};
 use crate::contract;
 use crate::pack::{Label, label_component};
 
@@ -47,6 +47,9 @@ struct Manifest {
 #[serde(deny_unknown_fields)]
 struct PolicySection {
     slot: Option<String>,
+    /// Whether a signing policy gets the facts about authors.
+    #[serde(default)]
+    authors: bool,
     /// Folder of the SDK.
     sdk: Option<PathBuf>,
     /// Path of the contract.
@@ -99,7 +102,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
         let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, text));
         written.map_err(|source| BuildError::File { path, source })?;
     }
-    let bytes = compile(dir, &tool, &folder, slot)?;
+    let bytes = compile(dir, &tool, &folder, &contract::world(slot, manifest.pingward.authors))?;
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = label_component(&bytes, &label, Some(&revision(&tool.version, &sources)))
         .map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
@@ -113,10 +116,10 @@ fn sources(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Vec<(String, S
     let wit_path = dir.join(manifest.pingward.wit.clone().unwrap_or_else(|| "pingward/policy.wit".into()));
     let wit = read(&wit_path)?;
     let mut sources = vec![("entry.js".into(), entry(manifest, slot, dir, &wit)?)];
-    match read_check_wit(&wit_path, slot)? {
+    match read_world_wit(dir, &wit_path, slot, manifest.pingward.authors)? {
         // The tool looks for imported packages in the folder `deps`.
-        Some(check) => sources.extend([
-            ("wit/check.wit".into(), without_comments(&check)),
+        Some(world) => sources.extend([
+            (format!("wit/{slot}.wit"), without_comments(&world)),
             ("wit/deps/policy.wit".into(), without_comments(&wit)),
         ]),
         None => sources.push(("policy.wit".into(), without_comments(&wit))),
@@ -241,13 +244,13 @@ fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
     }
 }
 
-fn compile(dir: &Path, tool: &Tool, folder: &Path, slot: Slot) -> Result<Vec<u8>, BuildError> {
+fn compile(dir: &Path, tool: &Tool, folder: &Path, world: &str) -> Result<Vec<u8>, BuildError> {
     let path = folder.join("component.wasm");
     let mut command = Command::new("node");
     command.arg(&tool.program).current_dir(folder.join("source"));
-    let wit = if slot == Slot::Check { "wit" } else { "policy.wit" };
+    let wit = if folder.join("source/policy.wit").exists() { "policy.wit" } else { "wit" };
     // The host supports no asynchronous functions and no WASI: a policy that calls WASI fails.
-    command.args(["--sync", "--stub-wasi", "--wit", wit, "--world", &contract::world(slot)]);
+    command.args(["--sync", "--stub-wasi", "--wit", wit, "--world", world]);
     command.args(["--module-root", ".", "--js", "entry.js", "--output"]).arg(&path);
     for name in ["NODE_OPTIONS", "NODE_PATH"] {
         command.env_remove(name);

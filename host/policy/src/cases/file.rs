@@ -171,6 +171,14 @@ pub(super) struct RecordRow {
     pub(super) expires_ms: Option<u64>,
     /// 64 hex digits. Default: a different digest for each record.
     pub(super) digest: String,
+    /// This and the following facts continue from the author's previous row. Before its first row, the author is a
+    /// stranger without records.
+    pub(super) is_member: Option<bool>,
+    pub(super) is_owner: Option<bool>,
+    /// Default for a member or an owner: good.
+    pub(super) standing: Option<String>,
+    pub(super) records_today: Option<u64>,
+    pub(super) bytes_today: Option<u64>,
 }
 
 /// Properties of a batch.

@@ -22,6 +22,8 @@ pub(super) enum InvalidValue {
     TwoBodies,
     #[error("a record needs a `body`, or bytes as `hex`; either may be empty")]
     NoBody,
+    #[error("only members and owners have a `standing`: add `is_member = true` or `is_owner = true`")]
+    StandingOfStranger,
     #[error("`hex` must have two digits per byte, not `{0}`")]
     BodyNotHex(String),
     #[error("the body has {bytes} bytes; the limit is {limit}")]

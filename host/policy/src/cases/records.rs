@@ -1,11 +1,15 @@
 //! Cases with records: compares the verdict on each record of a batch with the expected one. The policy is called as on
 //! a validator: if it fails with the whole batch, it judges each record alone.
 
+use std::collections::BTreeMap;
+
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
 use kernel::policies::decide::{Fault, LogLine, Policy};
+use kernel::records::author_facts::AuthorFacts;
 use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
-use kernel::{Digest, NodeId};
+use kernel::records::usage::Usage;
+use kernel::{Digest, NodeId, Standing};
 
 use super::file::{self, BatchKeys, Expect, RecordRow, body_bytes, unhex};
 use super::invalid::InvalidValue;
@@ -37,9 +41,11 @@ impl Case {
             let message = "`start`, `interval_ms` and `round` are only for members; with `records`, use `batch`";
             return Err(self.error(message));
         }
+        let mut authors = Authors::default();
         for spanned in self.records() {
             let wrong = |invalid: InvalidValue| self.error_at(spanned.span().start, invalid.to_string());
-            body(spanned.get_ref()).map_err(wrong)?;
+            let body = body(spanned.get_ref()).map_err(wrong)?;
+            authors.next(spanned.get_ref(), &body).map_err(wrong)?;
             key_or_name("digest", &spanned.get_ref().digest).map_err(wrong)?;
         }
         Ok(())
@@ -66,8 +72,9 @@ impl Case {
         let context = context(self.keys.batch.as_ref());
         let bodies: Vec<Vec<u8>> = self.records().iter().map(|row| body(row.get_ref()).unwrap_or_default()).collect();
         let rows = self.records().iter().zip(&bodies).enumerate();
+        let mut authors = Authors::default();
         let records: Vec<ReviewedRecord<'_>> =
-            rows.map(|(at, (row, body))| record_input(at, row.get_ref(), body, &context)).collect();
+            rows.map(|(at, (row, body))| record_input(at, row.get_ref(), body, &context, &mut authors)).collect();
         let batch = Review { config, context, records: &records };
         let BatchJudgement { faults, log, codes } = BatchJudgement::of(policy, &batch);
         let mut differences: Vec<String> = Vec::new();
@@ -153,7 +160,13 @@ fn context(keys: Option<&BatchKeys>) -> BatchContext {
     }
 }
 
-fn record_input<'a>(at: usize, row: &RecordRow, body: &'a [u8], context: &BatchContext) -> ReviewedRecord<'a> {
+fn record_input<'a>(
+    at: usize,
+    row: &RecordRow,
+    body: &'a [u8],
+    context: &BatchContext,
+    authors: &mut Authors,
+) -> ReviewedRecord<'a> {
     let author = key_or_name("author", &row.author).unwrap_or_default();
     // The digest of a real record also covers its header, which a case does not contain. Here the digests only have to
     // differ from each other.
@@ -166,6 +179,36 @@ fn record_input<'a>(at: usize, row: &RecordRow, body: &'a [u8], context: &BatchC
         digest: Digest(digest),
         expires_ms: row.expires_ms.unwrap_or(context.ordered_ms.saturating_add(EXPIRES_MS)),
         body,
+        facts: authors.next(row, body).ok(),
+    }
+}
+
+/// The facts that each author's next row starts from.
+#[derive(Default)]
+struct Authors(BTreeMap<[u8; 32], AuthorFacts>);
+
+impl Authors {
+    /// Returns the facts of a row, and counts its record.
+    fn next(&mut self, row: &RecordRow, body: &[u8]) -> Result<AuthorFacts, InvalidValue> {
+        let known = self.0.entry(key_or_name("author", &row.author)?).or_default();
+        known.is_member = row.is_member.unwrap_or(known.is_member);
+        known.is_owner = row.is_owner.unwrap_or(known.is_owner);
+        known.standing = match (&row.standing, known.is_stranger()) {
+            (None, true) => None,
+            (None, false) => Some(known.standing.unwrap_or_default()),
+            (Some(_), true) => return Err(InvalidValue::StandingOfStranger),
+            (Some(word), false) => Some(Standing::parse(word).ok_or_else(|| InvalidValue::UnknownWord {
+                word: word.clone(),
+                what: "standing",
+                known: Standing::ALL.map(Standing::name).into(),
+            })?),
+        };
+        let today = Usage {
+            records: row.records_today.unwrap_or(known.today.records),
+            bytes: row.bytes_today.unwrap_or(known.today.bytes),
+        };
+        known.today = today.plus(Usage::of_body(body));
+        Ok(AuthorFacts { today, ..*known })
     }
 }
 

@@ -70,6 +70,7 @@ fn review_samples(policy: &PreparedPolicy) -> Vec<u16> {
             digest: Digest::of(body),
             expires_ms: 1_767_225_700_000,
             body,
+            facts: None,
         })
         .collect();
     let context = BatchContext { batch: 9, round: 7, ordered_ms: 1_767_225_600_000, set_size: 4 };

@@ -10,6 +10,8 @@ use wit_parser::Resolve;
 use crate::guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, engine, limits};
 use crate::native;
 
+const SIGN_QUOTA: &[u8] = include_bytes!("../../../../plugins/prebuilt/sign-quota.wasm");
+
 /// Parts of a signing policy in WebAssembly text. `describe` is as in `guests`; `review` gets each argument as a
 /// parameter of its own. A record has 40 bytes, with these offsets: sequence 0, author 8, digest 16, expires-ms 24,
 /// body 32.
@@ -168,6 +170,29 @@ fn inspection_shows_the_world() {
     let inspection = inspect(engine(), SIGN_BASIC, "{}", &limits()).unwrap();
     assert_eq!((inspection.slot, inspection.world().as_deref()), (Some(Slot::Signing), Some("signing-policy")));
     assert_eq!(inspection.describe_result.unwrap().reasons.len(), 3);
+}
+
+#[test]
+fn quota_gives_a_record_the_same_verdict_alone_and_none_without_facts() {
+    let config = r#"{"members_only":true,"records_per_day":3}"#;
+    let policy = admit(engine(), Slot::Signing, SIGN_QUOTA, config, &limits()).unwrap().policy;
+    assert!(policy.description().reads_authors && !prepared("{}").description().reads_authors);
+    let (context, records) = review::sample();
+    let judge = |records: &[ReviewedRecord<'_>]| review::judge(&policy, &Review { config, context, records }).0;
+    let codes = judge(&records).unwrap();
+    assert_eq!(codes, [1, 0, 0, 3, 2]);
+    assert_eq!(records.chunks(1).flat_map(|alone| judge(alone).unwrap()).collect::<Vec<_>>(), codes);
+    assert_eq!(judge(&[ReviewedRecord { facts: None, ..records[1] }]).unwrap_err().kind, FaultKind::NotPrepared);
+}
+
+#[test]
+fn an_older_release_finds_no_interface_to_call_in_a_policy_that_reads_authors() {
+    assert_eq!(inspect(engine(), SIGN_QUOTA, "{}", &limits()).unwrap().exports, ["pingward:authors/signing@1.0.0"]);
+    let both = r#"(component (instance $empty)
+        (export "pingward:policy/signing@1.0.0" (instance $empty))
+        (export "pingward:authors/signing@1.0.0" (instance $empty)))"#;
+    let both = wat::parse_str(both).unwrap();
+    assert_rejected(admit(engine(), Slot::Signing, &both, "{}", &limits()), "world", &["exports both"]);
 }
 
 proptest! {
