@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
-use kernel::{ClusterId, NodeId, Signature};
+use kernel::{ClusterId, FeatureLevel, NodeId, Signature};
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
 use net::directory_cache::Supers;
@@ -285,6 +285,7 @@ impl SuperStreams {
             stored_up_to,
             name: self.name.clone(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
+            level: FeatureLevel::NEWEST,
         }));
         // The timeout matters, because the other streams wait for this handshake.
         let answer = timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound)))

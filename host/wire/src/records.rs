@@ -13,7 +13,7 @@ use kernel::records::record::{Forward, Record};
 use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
 use kernel::records::validators::{Evidence, Validators};
-use kernel::{Digest, LogIndex, NodeId, Signature};
+use kernel::{Digest, FeatureLevel, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
 
 use crate::message::Malformed;
@@ -104,6 +104,8 @@ pub struct ValidatorHello {
     pub name: String,
     /// Its software version.
     pub software: String,
+    /// The highest feature level that it supports. Releases before level 8 send 0.
+    pub level: FeatureLevel,
 }
 
 /// What a super, a validator or a bootstrap node says about itself. Texts have at most [`INFO_BYTES`] printable
@@ -311,6 +313,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
             held_to: hello.stored_up_to.0,
             name: hello.name.clone(),
             software: hello.software.clone(),
+            level: hello.level.0,
         }),
         FromValidator::StoredUpTo(at) => What::HeldTo(at.0),
         FromValidator::PolicyReadiness { policy, error } => {
@@ -336,6 +339,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
             stored_up_to: LogIndex(hello.held_to),
             name: check_name(hello.name)?,
             software: check_name(hello.software)?,
+            level: FeatureLevel(hello.level),
         }),
         What::HeldTo(at) => FromValidator::StoredUpTo(LogIndex(at)),
         What::Able(able) => FromValidator::PolicyReadiness {

@@ -15,7 +15,7 @@ use kernel::policies::decide::Slot;
 use kernel::records::collector::{CollectorStep, Collectors};
 use kernel::records::order::Batch;
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected, Validators};
-use kernel::{ClusterEvent, Command, Digest, LogIndex, NodeId, Rejection, State};
+use kernel::{ClusterEvent, Command, Digest, FeatureLevel, LogIndex, NodeId, Rejection, State};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
@@ -37,6 +37,7 @@ const MAX_SENT_SEALS: usize = 512;
 const CHECKS_PER_TURN: u32 = 8;
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const TOO_OLD: &str = "its release is too old for this policy: upgrade this validator";
 
 /// The validators' streams to this super. Clones share them.
 #[derive(Clone)]
@@ -69,6 +70,7 @@ struct ValidatorStream {
     out: mpsc::Sender<ToValidator>,
     /// The log index up to which the validator has stored all sealed batches.
     stored_to: LogIndex,
+    level: FeatureLevel,
     sent: SentState,
 }
 
@@ -195,7 +197,13 @@ impl Hub {
         let (out, receiver) = mpsc::channel(OUTBOUND_CAPACITY);
         static NUMBERS: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(1);
         let number = NUMBERS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let stream = ValidatorStream { number, out, stored_to: hello.stored_up_to, sent: SentState::default() };
+        let stream = ValidatorStream {
+            number,
+            out,
+            stored_to: hello.stored_up_to,
+            level: hello.level,
+            sent: SentState::default(),
+        };
         self.attached().insert(node, stream);
         self.inner.changed.notify_one();
         let welcome =
@@ -222,6 +230,10 @@ impl Hub {
             }
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
             FromValidator::PolicyReadiness { policy, error } => {
+                // An older release does not know the policy's interface, and blames the component.
+                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.level()));
+                let is_too_old = self.attached().get(&node).is_some_and(|stream| Some(stream.level) < needed);
+                let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
                 let readiness = PolicyReadiness { validator: node, policy, error };
                 if let Ok(Err(reject)) = group.propose(Command::PolicyReadiness(readiness)).await {
                     tracing::debug!(%node, ?reject, "policy readiness of a validator rejected");
@@ -413,13 +425,12 @@ impl ValidatorStream {
         let open: Vec<u64> = state.record_index.pending.iter().copied().take(window).collect();
         self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
         for number in open {
-            let (Some(batch), Some(contents)) = (state.batches.get(&number), state.contents.get(&number)) else {
-                continue;
-            };
+            let Some(batch) = state.batches.get(&number) else { continue };
             if self.sent.batches.contains(&(number, batch.attempt)) {
                 continue;
             }
-            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new((**contents).clone()));
+            let Some(contents) = state.contents_to_judge(batch) else { continue };
+            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new(contents));
             if !self.send(message) {
                 return false;
             }

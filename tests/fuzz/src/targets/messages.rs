@@ -112,6 +112,7 @@ fn fuzz_messages_of_validators() {
         stored_up_to: LogIndex(9),
         name: "one".into(),
         software: "0.6.0".into(),
+        level: kernel::FeatureLevel::NEWEST,
     };
     let sent = [
         FromValidator::Hello(hello),
