@@ -7,7 +7,9 @@ use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Stage};
+use kernel::{
+    AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, RaiseLevel, Rejection, Removed, Reply, RoundId, Stage,
+};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
@@ -129,6 +131,7 @@ impl PolicyManager {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
+        self.reach_level(admitted.description.level()).await?;
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;
         let stage = Stage {
@@ -159,6 +162,20 @@ impl PolicyManager {
         self.inner.group.linearizable().await?;
         ignore_retryable(self.acknowledge(policy).await)?;
         Ok(Ok(Staged { policy, memory_empty, strikes_reset, removed }))
+    }
+
+    /// Refuses a policy whose inputs a super of the group may not know. The only super of a group raises the level
+    /// instead, because a new cluster needs its policies before the first round.
+    async fn reach_level(&self, level: FeatureLevel) -> Result<(), PolicyError> {
+        if self.inner.group.read(|state| state.has_level(level)) {
+            return Ok(());
+        }
+        if self.inner.group.members()?.len() > 1 {
+            let what = format!("the policy: it needs feature level {level}; upgrade all supers first");
+            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
+        }
+        let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.inner.group.now_ms() };
+        self.propose("raising the feature level", Command::RaiseLevel(raise)).await.map(drop)
     }
 
     /// Checks a component for admission, without changing anything.
