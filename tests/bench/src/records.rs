@@ -13,6 +13,8 @@
 //! for a failed one, and the clients sign on the same cores. That work counts against the result. The records have no
 //! fee; with one, every super would verify them.
 
+mod quota;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -74,6 +76,9 @@ pub(crate) struct Options {
     /// Records per second in the last measurement, with one validator down; 0 skips it.
     #[arg(long, default_value_t = 100)]
     rate: u64,
+    /// Compare the signing policy sign-quota with sign-basic, instead of the usual measurements.
+    #[arg(long)]
+    quota: bool,
 }
 
 /// Runs the benchmark. Returns whether the targets were met.
@@ -85,6 +90,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 async fn measure(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
     let mut cluster = TestCluster::start(folder.path(), options).await?;
+    if options.quota {
+        return quota::compare(&cluster, options).await;
+    }
     let (etcd, mut met) = (Etcd::start().await?, true);
     println!(
         "{} supers, {} validators, {} followers in one process, files in {}, records of {BODY_BYTES} bytes",
