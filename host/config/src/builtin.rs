@@ -56,7 +56,7 @@ macro_rules! builtin {
 }
 
 /// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
-pub static ALL: [Builtin; 21] = [
+pub static ALL: [Builtin; 22] = [
     REWARD,
     builtin!(Reward, "reward-table"),
     builtin!(Reward, "tor-flags"),
@@ -74,6 +74,7 @@ pub static ALL: [Builtin; 21] = [
     builtin!(Ban, "lido-csm"),
     builtin!(Ban, "rpc-ban"),
     SIGNING,
+    builtin!(Signing, "sign-quota"),
     builtin!(Check, "check-http"),
     builtin!(Check, "check-tcp"),
     builtin!(Check, "check-ntp"),

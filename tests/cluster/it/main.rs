@@ -39,6 +39,7 @@ mod owners;
 mod page;
 mod policies;
 mod profile;
+mod quota;
 mod rejections;
 mod rules;
 mod service_tls;

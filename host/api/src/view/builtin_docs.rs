@@ -42,7 +42,7 @@ const fn misses(key: &'static str, default: &'static str, meaning: &'static str)
     KeyDocs { key, default, example: "null", unit: Some(Unit::Rounds), meaning }
 }
 
-static STANDARD: [Docs; 8] = [
+static STANDARD: [Docs; 9] = [
     Docs {
         name: "reward-flat",
         summary: "Pays the same points to every node that is up and not suspended.",
@@ -68,6 +68,15 @@ static STANDARD: [Docs; 8] = [
             key("max_bytes", "65536", "longest body, bytes"),
             key("allow_empty", "true", "whether a body may be empty"),
             key("json", "false", "whether a body must be well-formed JSON"),
+        ],
+    },
+    Docs {
+        name: "sign-quota",
+        summary: "Limits the records and bytes of each author in a day, which begins at midnight UTC.",
+        keys: &[
+            optional("records_per_day", "1000", "most records of one author in a day; without it, no limit"),
+            optional("bytes_per_day", "1000000", "most bytes in the bodies of those records; without it, no limit"),
+            key("members_only", "false", "whether only members and their owners may submit records, unless banned"),
         ],
     },
     Docs {

@@ -82,7 +82,6 @@ mod tests {
     /// A cluster with rounds of 10 s, whose member A has just left.
     fn cluster() -> World {
         let mut world = World::create(Settings::default(), &[]);
-        world.raise_level(crate::FeatureLevel::NEWEST);
         join_and_leave(&mut world);
         world
     }

@@ -105,8 +105,9 @@ pub struct Description {
 
 impl Description {
     /// The feature level from which nodes can provide the policy's inputs.
-    pub const fn level(&self) -> FeatureLevel {
-        if self.reads_authors { FeatureLevel::EIGHT } else { FeatureLevel(0) }
+    pub fn level(&self) -> FeatureLevel {
+        let authors = if self.reads_authors { FeatureLevel::EIGHT } else { FeatureLevel(0) };
+        self.columns().map(|column| column.level()).fold(authors, Ord::max)
     }
 }
 

@@ -33,6 +33,7 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
         check::<reward_flat::Flat>("reward-flat"),
         check::<ban_strikes::Strikes>("ban-strikes"),
         check::<sign_basic::Basic>("sign-basic"),
+        check::<sign_quota::Quota>("sign-quota"),
         check::<check_http::Http>("check-http"),
         check::<check_tcp::Tcp>("check-tcp"),
         check::<check_ntp::Ntp>("check-ntp"),

@@ -67,7 +67,7 @@ impl Extra {
     }
 
     /// The feature level below which no policy may request the column, because some supers could not fill it.
-    const fn level(&self) -> FeatureLevel {
+    pub(crate) const fn level(&self) -> FeatureLevel {
         match self {
             Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => FeatureLevel::EIGHT,
             Self::Observed(_) | Self::Listed => FeatureLevel(0),
@@ -94,11 +94,6 @@ impl Description {
     /// The extra columns that the policy requests.
     pub fn columns(&self) -> impl Iterator<Item = Extra> {
         self.extra.iter().filter_map(|name| Extra::parse(name))
-    }
-
-    /// The feature level that these columns need.
-    pub fn level_of_columns(&self) -> FeatureLevel {
-        self.columns().map(|column| column.level()).max().unwrap_or_default()
     }
 }
 

@@ -52,7 +52,7 @@ const BUILTINS = {
     "lido-csm": "a comparison with the mean",
     "rpc-ban": "a limit on the lag in blocks",
   },
-  signing: { "sign-basic": "a limit on the size" },
+  signing: { "sign-basic": "a limit on the size", "sign-quota": "a daily quota for each author" },
   check: {
     "check-http": "a web server or mirror",
     "check-tcp": "any TCP service",
