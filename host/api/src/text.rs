@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use config::PolicySource;
 use jiff::Timestamp;
 use kernel::RoundId;
 pub use kernel::base::format::format_utc;
@@ -11,6 +12,19 @@ use kernel::policies::decide::Slot;
 pub fn shell_word(text: &str) -> String {
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c));
     if is_plain { text.into() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
+/// The command that changes a cluster setting.
+pub fn set_command(key: &str, value: &str) -> String {
+    format!("pingward cluster set {key} {}", shell_word(value))
+}
+
+/// The command that activates a policy. It asks for a file instead of a config that is too long for a hint.
+pub fn stage_command(slot: Slot, source: &PolicySource) -> String {
+    const LONGEST_CONFIG: usize = 400;
+    let config = if source.config.len() > LONGEST_CONFIG { "FILE".into() } else { shell_word(&source.config) };
+    let component = shell_word(&source.component.to_string());
+    format!("pingward policy stage {slot} {component} --policy-config {config} --activate")
 }
 
 /// The command that saves a failed policy call as a test case.

@@ -34,8 +34,14 @@ impl Config {
             supers: Vec::new(),
             connect_port: 0,
             policies: policies(&values),
+            default_policies: policies(&values),
             ..defaults
         }
+    }
+
+    /// The policy of a slot; `None` if the config leaves the slot to its default.
+    pub fn named_policy(&self, slot: Slot) -> Option<&PolicySource> {
+        self.policies.get(&slot).filter(|source| self.default_policies.get(&slot) != Some(source))
     }
 }
 
@@ -74,6 +80,11 @@ fn derive(values: &mut Values) -> Config {
     apply_settings(values, &mut config);
     config.advertise = advertise(values);
     config.policies = policies(values);
+    config.default_policies = policies(values);
+    config.default_policies.retain(|slot, _| {
+        let (component_key, config_key) = policy_keys(*slot);
+        !values.is_set(&component_key) && !values.is_set(&config_key)
+    });
     config.service = service(values);
     config.tls = tls(values);
     config.warnings = unused_keys(values, role).collect();

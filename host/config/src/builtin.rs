@@ -81,20 +81,8 @@ pub static ALL: [Builtin; 22] = [
     builtin!(Check, "check-dns"),
 ];
 
-/// The names and digests of the components that earlier releases had in place of those in [`ALL`].
-const REPLACED: [(&str, &str); 3] = [
-    ("check-http", "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4"),
-    ("check-http", "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07"),
-    ("check-ntp", "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86"),
-];
-
-/// The components that `builtin:NAME` meant in earlier releases.
-pub fn earlier_versions(name: &str) -> Vec<Digest> {
-    REPLACED.iter().filter(|(replaced, _)| *replaced == name).filter_map(|(_, digest)| digest.parse().ok()).collect()
-}
-
-/// Whether a component is the builtin policy of this name. The name alone would not do: a copy with other defaults can have the
-/// same one.
+/// Whether a component is this release's builtin policy of this name. An earlier version or a copy has the same name, but
+/// can have other keys and defaults.
 pub fn is_builtin(name: &str, component: &Digest) -> bool {
     static DIGESTS: [OnceLock<Digest>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
     let found = ALL.iter().zip(&DIGESTS).find(|(builtin, _)| builtin.name == name);

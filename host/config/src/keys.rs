@@ -136,6 +136,8 @@ keys! {
         configured_settings: Vec<(String, String)>,
         /// The policy of each slot. The slot `check` has one only if the config names it.
         policies: BTreeMap<Slot, PolicySource>,
+        /// The entries of `policies` for which neither the file nor the environment sets a key.
+        default_policies: BTreeMap<Slot, PolicySource>,
         /// The addresses and ports that a super may dial for a check. The super adds its own addresses.
         check_filter: Filter,
         /// The service that a follower declares.

@@ -1,6 +1,7 @@
 //! Which changes of the config file apply to a running node.
 
-use crate::{Config, keys};
+use crate::schema::schema;
+use crate::{Config, Role, keys};
 
 /// The keys with a field that a reload applies.
 const RELOADED: [&str; 4] =
@@ -15,8 +16,17 @@ impl Config {
         }
     }
 
-    /// The node settings whose value differs in `new`. Changes to them apply only after a restart.
-    pub fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
+    /// The keys whose new value applies only after a restart.
+    pub fn keys_needing_restart(&self, new: &Self) -> Vec<&'static str> {
+        let mut keys = self.changed_node_settings(new);
+        keys.retain(|key| schema().iter().any(|entry| entry.name == *key && entry.roles.contains(&self.role)));
+        // A running super knows its group from the log, and reloads the list of the supers that may join.
+        keys.retain(|key| self.role != Role::Super || *key != keys::SUPERS.name);
+        keys
+    }
+
+    /// The node settings whose value differs in `new`, except those that every reload applies.
+    pub(crate) fn changed_node_settings(&self, new: &Self) -> Vec<&'static str> {
         let service = |config: &Self| config.service.clone().unwrap_or_default();
         let (old_service, new_service) = (service(self), service(new));
         // A reload replaces a certificate, but does not switch TLS on or off.

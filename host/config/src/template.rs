@@ -14,7 +14,7 @@ pub fn render(role: Role, values: &BTreeMap<&str, String>) -> String {
     let mut out = format!(
         "# Config of a pingward {role}, with every key that a {role} reads. A line `# key = value` shows a default:\n\
          # remove the `# ` to change it. Restart the node to apply node settings. Cluster settings apply to the\n\
-         # whole cluster: its first super's file sets them, and `pingward cluster set KEY VALUE` changes them later.\n\
+         # whole cluster: edit and reload a super's file, or run `pingward cluster set KEY VALUE`.\n\
          # The environment variable `PINGWARD_SECTION__KEY` overrides a key. Check with: pingward config check FILE\n"
     );
     for (section, about) in SECTIONS {

@@ -420,6 +420,14 @@ fn a_component_path_is_relative_to_the_config_and_must_exist() {
 }
 
 #[test]
+fn a_super_needs_no_restart_for_more_supers_or_for_keys_of_other_roles() {
+    let before = read("node.role = 'super'").unwrap();
+    let after =
+        read("node.role = 'super'\ncluster.supers = ['a:1']\nrecords.keep_days = 7\nrest.public = false").unwrap();
+    assert_eq!(before.keys_needing_restart(&after), ["rest.public"]);
+}
+
+#[test]
 fn every_changed_node_setting_is_reported() {
     let before = read("[node]\nrole = \"super\"").unwrap();
     assert_eq!(before.changed_node_settings(&before), Vec::<&str>::new());

@@ -203,6 +203,26 @@ groups:
         annotations:
           summary: "The {{ $labels.slot }} policy in a super's config file waits for approvers, supers or validators, so the previous one still decides."
           description: "`pingward status` on that super says what is missing. Approvers run `pingward policy approve`; nodes that are down must start."
+      - alert: PingwardConfigNotApplied
+        expr: |-
+          max by (cluster) (pingward_config_not_applied) == 1
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An edit of a policy or a cluster setting in a super's config file has not applied."
+          description: "`pingward status` says why, and what applies it; see The config file (protocol.md#the-config-file)."
+      - alert: PingwardConfigNotLoaded
+        expr: |-
+          pingward_config_not_loaded == 1
+        for: 15m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The config file of {{ $labels.instance }} is invalid, or has an edit that needs a restart or an upgrade of all supers."
+          description: "`pingward status` on that super names the keys. Run `pingward config check` before you restart it."
   - name: pingward-checks
     rules:
       - alert: PingwardCheckMissing

@@ -1,4 +1,5 @@
-//! The rules of judgement and of the pool that only earlier [feature levels](crate::machine::features) use.
+//! The rules of judgement, of the pool and of the config file that only earlier
+//! [feature levels](crate::machine::features) use.
 //!
 //! Supers follow them during a rolling upgrade, and audits and backtests when they replay old rounds. To learn today's
 //! rules, skip this folder.
@@ -6,6 +7,7 @@
 //! Invariant: their results never change.
 
 pub(crate) mod common_cause;
+mod config_file;
 pub(crate) mod facts;
 pub(crate) mod first_merge;
 pub(crate) mod guard;

@@ -14,7 +14,7 @@
 //! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests. [`history_reach`] says whether a
 //!    super stores enough history for that.
 //!
-//! `legacy` has the rules of judgement and of the pool that only earlier feature levels use.
+//! `legacy` has the rules of judgement, of the pool and of the config file that only earlier feature levels use.
 //!
 //! Invariant: the kernel verifies signatures and never signs.
 #![cfg_attr(not(test), no_std)]

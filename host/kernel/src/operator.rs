@@ -1,5 +1,6 @@
 //! The changes that operators make ([`operate`]), with their [`properties`], their retries and their [`preview`].
 
+pub mod config_file;
 pub mod idempotency;
 pub mod names;
 pub mod operate;

@@ -119,7 +119,7 @@ pub struct SlotRow {
     /// Whether the guardrails hold moves of this slot until an operator accepts them.
     #[n(6)]
     pub has_held_moves: bool,
-    /// The policy that the config file last named, so that only a change of the file applies.
+    /// The policy that the config file last named below feature level 8.
     #[n(7)]
     pub file_policy: Option<Digest>,
     /// All faults since the cluster was created.
@@ -366,6 +366,9 @@ impl State {
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
             fx.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
             self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, fx);
+            if scheduled.is_rollback {
+                self.reopen_file_edit(slot, cancelled.policy);
+            }
         }
         fx.events.push(ClusterEvent::Policy {
             slot,

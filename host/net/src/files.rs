@@ -22,6 +22,8 @@ pub const DAMAGED_SEGMENTS_FOLDER: &str = "records.segments.damaged";
 pub const NOTIFIED_FILE: &str = "notified.json";
 /// The file in a follower's data folder with its last incident.
 pub const INCIDENT_FILE: &str = "incident.json";
+/// The file in a super's data folder that names its cluster and its key.
+pub const IDENTITY_FILE: &str = "identity";
 /// Name of the token's file in the data folder.
 pub const TOKEN_FILE: &str = "admin.token";
 /// Name of the socket in the data folder.

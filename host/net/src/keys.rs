@@ -160,10 +160,18 @@ impl NodeKey {
     /// Like [`Self::load_or_create`], but fails if the data folder belongs to a node that had a key. A new key would
     /// make it another node, and the points of the old one would be lost silently.
     pub fn load_or_create_for(path: &Path, data_dir: &Path) -> Result<(Self, bool), KeyError> {
-        if !path.exists() && has_node_data(data_dir) {
-            return Err(KeyError::KeyMissing { path: path_text(path), data_dir: path_text(data_dir) });
+        Self::load_for(path, data_dir)?.map_or_else(|| Self::load_or_create(path), |key| Ok((key, false)))
+    }
+
+    /// Reads a node's key file; `None` if the node's start may create it.
+    pub fn load_for(path: &Path, data_dir: &Path) -> Result<Option<Self>, KeyError> {
+        if path.exists() {
+            Self::load(path).map(Some)
+        } else if has_node_data(data_dir) {
+            Err(KeyError::KeyMissing { path: path_text(path), data_dir: path_text(data_dir) })
+        } else {
+            Ok(None)
         }
-        Self::load_or_create(path)
     }
 
     /// Writes a new key file atomically, with mode 0600. Never overwrites a file.
@@ -295,6 +303,13 @@ pub fn create_data_dir(dir: &Path) -> Result<(), KeyError> {
         return Ok(());
     }
     Err(KeyError::FolderNotPrivate { path: path_text(dir), mode })
+}
+
+/// Refuses a data folder that [`create_data_dir`] would not make private, whichever user calls it.
+pub fn check_data_dir(dir: &Path) -> Result<(), KeyError> {
+    let mode = dir.metadata().map_or(0, |metadata| metadata.mode() & 0o777);
+    let has_files = dir.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    if mode & 0o007 != 0 && has_files { Err(KeyError::FolderNotPrivate { path: path_text(dir), mode }) } else { Ok(()) }
 }
 
 /// Changes the contents before their folder, so that the next start continues an interrupted change.

@@ -117,26 +117,9 @@ pub enum StartError {
     /// Opening its files failed.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The store contains another cluster than the config file names.
-    #[error(
-        "the store contains the cluster {found}, the config names {configured}; correct cluster.id or name another \
-         data_dir"
-    )]
-    OtherCluster {
-        /// The cluster in the store.
-        found: String,
-        /// The id in the config file.
-        configured: String,
-    },
-    /// The store belongs to another key.
-    #[error(
-        "the store belongs to the super {found}, this node's key is {ours}; put its key file back or name another data_dir"
-    )]
-    OtherKey {
-        /// The key in the store.
-        found: NodeId,
-        ours: NodeId,
-    },
+    /// The store belongs to another cluster or key.
+    #[error(transparent)]
+    Identity(#[from] store::IdentityError),
     /// openraft did not start.
     #[error("starting the group failed: {0}")]
     Core(String),
@@ -313,15 +296,10 @@ fn check(options: &GroupOptions, state: &State, identity: Option<&Identity>) -> 
     let configured = &options.create_cluster.cluster.id;
     let cluster_of_state = Some(&state.meta.cluster).filter(|_| state.is_created());
     let clusters = [cluster_of_state, identity.map(|identity| &identity.cluster)];
-    if let Some(found) = clusters.into_iter().flatten().find(|found| found.id != *configured) {
-        return Err(StartError::OtherCluster { found: found.to_string(), configured: configured.clone() });
-    }
     // A state without a log belongs to the super that created the cluster.
     let founder = state.meta.seats.first().map(|row| row.holder.node).filter(|_| identity.is_none());
-    match identity.map(|identity| identity.key).or(founder) {
-        Some(found) if found != options.key => Err(StartError::OtherKey { found, ours: options.key }),
-        _ => Ok(()),
-    }
+    let key = identity.map(|identity| identity.key).or(founder);
+    Ok(store::check_identity(clusters.into_iter().flatten(), key, configured, options.key)?)
 }
 
 impl UnstartedReplica {

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Node;
 use crate::access::{Access, log_expiry};
+use crate::start_check::check_role;
 
 /// Connections that may wait to be accepted, unless the system allows fewer. After a restart, thousands of followers
 /// connect to a super each second. One that finds the queue full waits for a second.
@@ -44,8 +45,7 @@ pub struct Options {
     pub restart: Option<CancellationToken>,
     /// Receives the notifications of a super or follower.
     pub notifications: Option<Sink>,
-    /// Whether [`run`](crate::run) reloads the config file when it changes, and applies its edits also in a group of
-    /// supers.
+    /// Whether [`run`](crate::run) reloads the config file when it changes.
     pub watches_config: bool,
     /// The admin token of a node without a data folder.
     pub admin_token: Option<String>,
@@ -76,6 +76,7 @@ impl Base {
         let started = Instant::now();
         let has_folder = options.key.is_none() || config.storage == Storage::Disk && !options.has_own_disks;
         if has_folder {
+            check_role(&config)?;
             keys::create_data_dir(&config.data_dir)?;
         }
         let key = match &options.key {

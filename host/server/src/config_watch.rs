@@ -30,11 +30,6 @@ impl ConfigWatch {
         self.files = files_of(config);
     }
 
-    /// Reports the last change once more, because it could not be applied.
-    pub(super) fn repeat(&mut self) {
-        self.loaded.clear();
-    }
-
     /// Waits until a file has changed and then stayed the same for a moment. An editor may write it in several steps.
     pub(super) async fn changed(&mut self) {
         let mut before = self.loaded.clone();

@@ -10,13 +10,17 @@
 
 mod access;
 mod base;
+mod cluster_marker;
 mod config_watch;
 pub mod node;
 mod process;
+mod start_check;
 mod supers;
 mod systemd;
 
 pub use base::{Base, Options, bind};
-pub use node::{Node, PermanentFailure, Reloaded, Replica, StartRole, Starting};
+pub use cluster_marker::ClusterMarker;
+pub use node::{Node, NotLoaded, PermanentFailure, Replica, StartRole, Starting};
 pub use process::run;
+pub use start_check::{check_start, write_identity};
 pub use supers::{SuperLinks, watch_supers};

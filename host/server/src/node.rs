@@ -45,17 +45,19 @@ pub trait Replica: Send + Sync {
     /// Blocks while the state is locked.
     fn wait_for_state(&self);
 
-    /// Applies a config that was read again, and logs the result. `is_watched` is the option `--watch-config`.
-    fn reload<'a>(&'a self, config: &'a Config, is_watched: bool) -> BoxFuture<'a, Reloaded>;
+    /// Applies a config that was read again, and logs the result.
+    fn reload<'a>(&'a self, config: &'a Config) -> BoxFuture<'a, ()>;
+
+    /// Raises or ends the alert about the last reload.
+    fn set_not_loaded(&self, not_loaded: Option<NotLoaded>);
 }
 
-/// The result of [`Replica::reload`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reloaded {
-    /// The config was applied or rejected.
-    Decided,
-    /// The group did not answer, so another attempt may succeed.
-    NoAnswer,
+/// What a reload has left out, with the node's keys that the file changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NotLoaded {
+    /// The whole file, because a start would refuse it.
+    Invalid(Vec<&'static str>),
+    NeedsRestart(Vec<&'static str>),
 }
 
 /// A running node. Dropping it does not stop the node: call [`Node::stop`] or [`Node::kill`].

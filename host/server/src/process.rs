@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::config_watch::ConfigWatch;
 use super::{Node, systemd};
-use crate::{Options, PermanentFailure, Reloaded, StartRole};
+use crate::{NotLoaded, Options, PermanentFailure, StartRole, check_start};
 
 /// How long a node that restarts at once waits for work in progress.
 const RESTART_DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -126,36 +126,52 @@ async fn wait_for_reload(hang_up: &mut Signal, config_watch: Option<&mut ConfigW
 }
 
 /// Reloads the config file. Logs which changes apply and which need a restart.
-async fn reload_config(node: &Node, running: &mut Config, mut config_watch: Option<&mut ConfigWatch>) {
+async fn reload_config(node: &Node, running: &mut Config, config_watch: Option<&mut ConfigWatch>) {
     if let Ok(now) = NotifyState::monotonic_usec_now() {
         systemd::notify(&[NotifyState::Reloading, now]);
     }
-    let loaded = if running.file.as_os_str().is_empty() {
+    if running.file.as_os_str().is_empty() {
         tracing::warn!("no config file to reload");
-        None
-    } else {
-        let loaded = config::load(&running.file, &config::environment());
-        loaded.inspect_err(|error| tracing::error!(%error, "invalid config file; nothing changes")).ok()
-    };
-    if let Some(config) = &loaded {
+        return node.reload_access(running).await;
+    }
+    let loaded = config::load(&running.file, &config::environment());
+    let mut keys = Vec::new();
+    if let Ok(config) = &loaded {
         // A restart within this process must not switch the admin token on again.
         running.adopt_access(config);
+        keys = running.keys_needing_restart(config);
+        if let Some(watch) = config_watch {
+            watch.follow(config);
+        }
     }
     // A mistake in the config file must not hold back a renewed certificate or keep a replaced token valid.
     node.reload_access(running).await;
-    let Some(config) = loaded else { return };
-    let is_watched = config_watch.as_mut().map(|watch| watch.follow(&config)).is_some();
-    let changed_keys = running.changed_node_settings(&config);
-    if !changed_keys.is_empty() {
-        let keys = changed_keys.join(", ");
-        tracing::warn!(keys, "config file changed; restart the node to apply these changes");
-    }
+    // Nobody must be advised to restart with a file that the start refuses.
+    let checked = match loaded {
+        Ok(config) if !keys.is_empty() => check_start(&config).await.map(|()| config),
+        loaded => loaded.map_err(anyhow::Error::new),
+    };
+    let not_loaded = match &checked {
+        Ok(_) if keys.is_empty() => None,
+        Ok(_) => {
+            tracing::warn!(keys = keys.join(", "), "config file changed; restart the node to apply these changes");
+            Some(NotLoaded::NeedsRestart(keys))
+        }
+        Err(error) => {
+            tracing::error!(%error, "invalid config file; nothing changes");
+            Some(NotLoaded::Invalid(keys))
+        }
+    };
     let Some(replica) = &node.replica else {
         let role = running.role;
         tracing::info!("besides its admin token and its TLS certificate, a {role} has nothing to reload");
         return;
     };
-    if let (Reloaded::NoAnswer, Some(watch)) = (replica.reload(&config, is_watched).await, config_watch) {
-        watch.repeat();
+    replica.set_not_loaded(not_loaded);
+    // The file of another role or cluster must not change this cluster.
+    if let Ok(config) = checked
+        && (config.role, &config.cluster_id) == (running.role, &running.cluster_id)
+    {
+        replica.reload(&config).await;
     }
 }

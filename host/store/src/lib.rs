@@ -30,6 +30,7 @@ mod earnings;
 mod error;
 mod excerpt;
 mod history;
+mod identity;
 mod inspect;
 mod log;
 #[cfg(any(test, feature = "lossy"))]
@@ -62,6 +63,7 @@ pub use earnings::{Caveat, Earner, Earnings, EarningsReader, Income};
 pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
+pub use identity::{IdentityError, check_identity};
 pub use inspect::{Inspection, inspect};
 use kernel::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};

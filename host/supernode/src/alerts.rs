@@ -168,7 +168,7 @@ impl Alerts {
         Health {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
-            waiting_policies: self.policies.waiting(),
+            config_files: self.policies.file_alerts(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
             diverged: self.diverged.get(),

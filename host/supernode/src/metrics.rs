@@ -415,14 +415,18 @@ impl Health {
         series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
         let unapproved = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
-            let is_waiting = self.waiting_policies.iter().any(|policy| policy.slot == slot);
+            let is_waiting = self.config_files.waiting.iter().any(|policy| policy.slot == slot);
             unapproved.get_or_create(&[("slot", slot.name())]).set(is_waiting.into());
         }
         series.add(
             "policy_unapproved",
-            "1 while the policy in this super's config file waits for approvers, supers or validators",
+            "1 while the policy in a super's config file waits for approvers, supers or validators",
             unapproved,
         );
+        let help = "1 while an edit of a policy or cluster setting in a super's config file is rejected or held";
+        series.add_gauge("config_not_applied", help, Some(i64::from(self.config_files.not_applied.is_some())));
+        let help = "1 while this super's config file is invalid, or has an edit that needs a restart";
+        series.add_gauge("config_not_loaded", help, Some(i64::from(self.config_files.not_loaded.is_some())));
         let forged = Family::<BySuper, Gauge>::default();
         for row in &self.forgeries {
             let count = row.forgery.as_ref().map_or(0, |forgery| gauge_value(forgery.count));

@@ -6,6 +6,7 @@
 
 mod compiling;
 mod config_file;
+mod file_alerts;
 mod pending;
 mod staging;
 mod waiting;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api::problem::{Code, Problem};
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::decide::LimitSettings;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat};
 use parking_lot::RwLock;
 use policy::{Engine, Findings, PreparedPolicy};
@@ -23,6 +24,7 @@ use policy::{Engine, Findings, PreparedPolicy};
 use crate::group::{Group, GroupError};
 
 pub use config_file::ReloadResult;
+pub use file_alerts::FileAlerts;
 pub use staging::{ProposalResult, Scheduled, Staged, describe_memory_reset};
 pub use waiting::{Obstacle, Waiting};
 
@@ -40,10 +42,8 @@ struct Inner {
     prepared: RwLock<BTreeMap<Digest, Preparation>>,
     /// Allows one change at a time: two reloads would mix their uploads and activations.
     change_lock: tokio::sync::Mutex<()>,
-    /// The content of the config file when this process last read it; `None` = not read yet.
-    last_file: parking_lot::Mutex<Option<config_file::FileContent>>,
-    /// The policies of the config file that the cluster does not accept yet.
-    pending: parking_lot::Mutex<BTreeMap<Slot, pending::PendingChange>>,
+    /// `None` until the start has loaded the config. Code that also reads the state takes this lock first.
+    file: parking_lot::Mutex<Option<config_file::LoadedFile>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
     deadline_ms: std::sync::OnceLock<u64>,
@@ -99,8 +99,7 @@ impl PolicyManager {
             engine,
             prepared: RwLock::default(),
             change_lock: tokio::sync::Mutex::new(()),
-            last_file: parking_lot::Mutex::default(),
-            pending: parking_lot::Mutex::default(),
+            file: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
             deadline_ms: std::sync::OnceLock::new(),
         };
@@ -175,7 +174,7 @@ fn ignore_retryable(result: Result<(), PolicyError>) -> Result<(), PolicyError> 
     match result {
         Err(error @ PolicyError::Group(GroupError::Stopped)) => Err(error),
         Err(error) => {
-            tracing::debug!(%error, "cannot report the status of a policy to the group; retrying");
+            tracing::debug!(%error, "the group has not accepted a step; retrying");
             Ok(())
         }
         Ok(()) => Ok(()),

@@ -273,6 +273,7 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
             RestoreError::Rename { file: state.clone(), source }
         }
     })?;
+    server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
     Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings })
 }

@@ -75,7 +75,7 @@ fn another_super_restores_a_backup() {
     super_2.wait_for_line("the settings that differ", |line| {
         line.contains("config file differs") && line.contains("pingward cluster set round.interval_ms 700")
     });
-    super_2.wait_for_line("which policy applies", |line| line.contains("config file names another policy"));
+    super_2.wait_for_line("which policy applies", |line| line.contains("policy stage reward builtin:reward-flat"));
     assert!(get(&new.api, "/v1/policies").to_string().contains("\"points_per_round\":10"));
     // This super has another key than the old one. A follower accepts the new key only if its config names it.
     let pinned = format!("{}@{}", restored["node"].as_str().unwrap(), new.grpc);

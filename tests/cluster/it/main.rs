@@ -21,6 +21,7 @@ mod backup;
 mod bans_and_claims;
 mod capture;
 mod cli;
+mod config_file;
 mod damage;
 mod demo;
 mod demo_screen;

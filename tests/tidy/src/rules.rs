@@ -125,7 +125,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("host/net", &["kernel", "wire", "store", "config", "api"]),
     ("host/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
-    ("host/server", &["kernel", "config", "api", "net", "rest"]),
+    ("host/server", &["kernel", "store", "config", "api", "net", "rest"]),
     ("host/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
     ("host/follower", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "records"]),
     ("host/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),

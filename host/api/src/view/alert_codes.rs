@@ -60,6 +60,8 @@ alert_codes! {
     PolicyCannotRun = "policy_cannot_run", Cluster;
     PolicyFailing = "policy_failing", Cluster;
     PolicyUnapproved = "policy_unapproved", Cluster;
+    ConfigNotApplied = "config_not_applied", Cluster;
+    ConfigNotLoaded = "config_not_loaded", EachSuper;
     CheckMissing = "check_missing", Cluster;
     ChecksVoid = "checks_void", Cluster;
     ChecksDisagree = "checks_disagree", Cluster;

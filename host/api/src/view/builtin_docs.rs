@@ -162,5 +162,10 @@ pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
     if !builtin::is_builtin(name, component) {
         return None;
     }
+    named(name)
+}
+
+/// The documentation of the builtin with this name. Its texts also fit an earlier version, but its defaults may not.
+pub(super) fn named(name: &str) -> Option<&'static Docs> {
     STANDARD.iter().chain(&cookbook::ALL).find(|docs| docs.name == name)
 }

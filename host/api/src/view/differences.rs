@@ -145,13 +145,17 @@ impl PolicyParts<'_> {
 #[derive(Default)]
 struct Config {
     values: Map<String, Value>,
+    /// Set for this release's version of a builtin, whose keys and defaults are known.
     docs: Option<&'static Docs>,
+    /// Set for every version of a builtin.
+    texts: Option<&'static Docs>,
 }
 
 impl Config {
     fn of(policy: PolicyParts<'_>) -> Self {
-        let mut config =
-            Self { values: Map::new(), docs: builtin_docs::of(&policy.description.name, &policy.component) };
+        let name = &policy.description.name;
+        let (docs, texts) = (builtin_docs::of(name, &policy.component), builtin_docs::named(name));
+        let mut config = Self { values: Map::new(), docs, texts };
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
             config.values.insert(key.key.into(), serde_json::from_str(key.default).unwrap_or_default());
         }
@@ -179,11 +183,11 @@ impl Config {
 
     fn meaning(&self, key: &str) -> Option<&'static str> {
         let outer = key.split('.').next()?;
-        self.docs?.keys.iter().find(|known| known.key == outer).map(|known| known.meaning)
+        self.texts?.keys.iter().find(|known| known.key == outer).map(|known| known.meaning)
     }
 
     fn unit(&self, key: &str) -> Option<Unit> {
-        let documented = self.docs.and_then(|docs| docs.keys.iter().find(|known| known.key == key)?.unit);
+        let documented = self.texts.and_then(|docs| docs.keys.iter().find(|known| known.key == key)?.unit);
         documented.or_else(|| Unit::of_key(key))
     }
 
@@ -245,7 +249,7 @@ impl PolicyAbout {
             }
         };
         Self {
-            summary: config.docs.map(|docs| docs.summary.into()),
+            summary: config.texts.map(|docs| docs.summary.into()),
             reasons: policy.description.reasons.iter().take(MAX_REASONS).cloned().collect(),
             keys: match config.docs {
                 Some(docs) => docs.keys.iter().map(|key| view(key.key, key.default, key.example)).collect(),

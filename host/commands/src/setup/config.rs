@@ -7,6 +7,7 @@ use config::{self, Role};
 use net::listen::certificate::{Certificate, CertificateError};
 use serde_json::{Map, Value, json};
 
+use crate::block_on;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
 use crate::program::Program;
@@ -20,6 +21,8 @@ pub enum ConfigCommand {
 }
 
 /// Check a config without starting a node: prints `ok`, or every problem with its line and a fix
+///
+/// It also refuses what the node's next start would refuse, such as another cluster.id, role or key than its data has.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward config check node.toml")]
@@ -35,7 +38,7 @@ pub struct CheckConfig {
 
 /// Show every config key with its value and origin: the file, the environment or the default
 ///
-/// A running cluster may use other values than its supers' files: `cluster settings` shows those.
+/// A running cluster may use other values than its supers' files: `doctor` lists the differences.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward config show --config super-1/node.toml --output json")]
@@ -55,6 +58,9 @@ impl ConfigCommand {
             Self::Check(CheckConfig { file, config, output }) => {
                 let file = file.or(config).unwrap_or_else(|| "node.toml".into());
                 let config = config::load_complete(&file, &config::environment())?;
+                let at_file = |failure: Failure| failure.at(file.display().to_string());
+                program.require_role(config.role).map_err(at_file)?;
+                block_on(async { Ok(server::check_start(&config).await?) }).map_err(at_file)?;
                 for remark in &config.warnings {
                     note(&format!("note: {remark}"));
                 }

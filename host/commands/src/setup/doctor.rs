@@ -1,6 +1,7 @@
 //! `doctor`: checks a node and its machine, and repairs file modes.
 
 mod data_files;
+mod differences;
 mod files;
 mod history;
 mod network;
@@ -27,7 +28,8 @@ use crate::{block_on, renaming};
 
 /// Check a node and its machine, and say how to fix problems
 ///
-/// It checks file modes, data files, history, disk, limits, ports, clock, versions and the service.
+/// It checks file modes, data files, history, disk, limits, ports, clock, versions and the service. For a running
+/// super, it lists the differences between the config file and the cluster.
 ///
 /// The node may be running or not. A super calls back to check that its port can be reached from outside. For a
 /// follower, the command runs the health command, and asks a super to check the service now. It changes nothing but file
@@ -108,6 +110,12 @@ impl Doctor {
             config.warnings.iter().map(|warning| Finding::warning("config", warning, "correct or remove the key")),
         );
         findings.extend(files::check(&config));
+        // A problem with these files would be reported twice.
+        if findings.iter().all(|finding| finding.verdict != Verdict::Problem)
+            && let Err(error) = server::check_start(&config).await
+        {
+            findings.push(Finding { verdict: Verdict::Problem, ..Finding::ok("config", error.to_string()) });
+        }
         findings.extend(data_files::check(&config));
         findings.extend(system::check(&config).await);
         if config.role == Role::Follower {

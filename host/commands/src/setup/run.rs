@@ -20,9 +20,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// SIGTERM and Ctrl-C drain and stop the node: a follower says goodbye, a super finishes its current work. A second
 /// signal stops it at once. A retired node exits with code 78, and does not start again.
 ///
-/// SIGHUP reloads the config file. If a super is the only one of its cluster, it applies changed policies and cluster
-/// settings at a round boundary. Otherwise it only logs how the file differs from the cluster. The log also names
-/// changes that need a restart. If the file has a problem, nothing changes and the log shows the problem.
+/// SIGHUP reloads the config file. At a start or a reload, a super applies each edit of a policy or a cluster setting
+/// once. It raises an alert while an edit has not applied, also for an invalid file and for keys that need a restart.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward run --config super-1/node.toml
@@ -37,8 +36,7 @@ pub struct Run {
     /// Exit with code 1 when a follower is rejected or cannot connect, instead of retrying
     #[arg(long)]
     once: bool,
-    /// Reload when the config file or its components change; edits of cluster settings and policies then apply in a
-    /// group of supers too
+    /// Reload when the config file or its components change, as after SIGHUP
     #[arg(long)]
     watch_config: bool,
     #[command(flatten)]

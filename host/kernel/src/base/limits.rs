@@ -135,6 +135,8 @@ pub const IDEMPOTENCY_KEY_MS: u64 = 24 * HOUR_MS;
 pub const ANSWERED_REQUESTS: usize = 4_096;
 /// Settings that one command can change. There are fewer keys, so one command can change them all.
 pub const SETTING_CHANGES: usize = 100;
+/// Values of one key of the config files that the cluster remembers, to recognise old copies.
+pub const FILE_VERSIONS: usize = 32;
 /// Nodes that one `bans lift` can name.
 pub const LIFTED_NODES: usize = 10_000;
 /// Members that one command can remove. Their rows are deleted in one transaction, and commands wait for it.

@@ -17,6 +17,7 @@ use crate::checks::pool::Renewal;
 use crate::machine::attachment::Attachment;
 use crate::members::reliability::{Calendar, PastBlock};
 use crate::members::{Member, NodeTable, network};
+use crate::operator::config_file::ConfigFiles;
 use crate::operator::idempotency::AnsweredRequest;
 use crate::operator::names::NamedOperator;
 use crate::operator::page::Page;
@@ -116,7 +117,7 @@ pub struct Meta {
     /// Joins since the last settlement by network group: the index of the group and the number of its joins.
     #[n(21)]
     pub group_joins: Vec<(u32, u32)>,
-    /// Settings as last read from the config file, so that only a change of the file applies.
+    /// Settings as last read from the config file below [`FeatureLevel::EIGHT`].
     #[n(22)]
     pub file_settings: Vec<(String, String)>,
     /// The reward policy that set the tariff; `None` = the default tariff applies.
@@ -155,6 +156,9 @@ pub struct Meta {
     /// file that is read then changes nothing. Not used below [`FeatureLevel::ONE`].
     #[n(33)]
     pub file_owner: Option<NodeId>,
+    /// `None` until a super reports its config file, as always below [`FeatureLevel::EIGHT`].
+    #[n(56)]
+    pub config_files: Option<ConfigFiles>,
     /// Resources that the policies last needed.
     #[n(34)]
     pub policy_usage: Option<PolicyUsage>,

@@ -37,6 +37,7 @@ impl State {
             self.require_level(level)?;
         }
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
+        self.require_pending_edit(operate, fx)?;
         let request = self.require_consent(&operate.operation, decision, fx)?;
         let reply = match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
@@ -74,6 +75,7 @@ impl State {
             Operation::SetApprovers(proof) => self.set_approvers(proof, decision, fx),
             Operation::ResetApprovers => self.reset_approvers(decision, fx),
             Operation::ChangeSettings(changes) => self.change_settings(changes, decision, fx),
+            Operation::ReadFile(reading) => self.read_file(reading),
             Operation::ApplyFileSettings(changes) => self.apply_file_settings(changes, decision, fx),
             &Operation::Activate { slot, policy, round } => {
                 self.activate_by_operator(Activation { slot, policy, round, emergency: false }, decision, fx)
@@ -101,6 +103,7 @@ impl State {
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
         }?;
+        self.end_file_edits(operate);
         if let Some(number) = request {
             self.close_request(number, fx);
         }

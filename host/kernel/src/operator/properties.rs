@@ -109,6 +109,7 @@ impl Operation {
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
                 (Admin, Some(Settings), Assumed(any), Allowed, Kept, Approvers(Scope::Settings))
             }
+            Self::ReadFile(_) => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Undone, Nobody),
 
             Self::AcceptMoves(slot)
             | Self::Activate { slot, .. }

@@ -355,6 +355,7 @@ impl State {
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         fx.add_change(ChangeLogEntry { reason: "it lacks approvals".into(), ..self.cancellation(slot, due, instead) });
         self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, fx);
+        self.reopen_file_edit(slot, due.policy);
     }
 }
 

@@ -142,8 +142,7 @@ impl State {
             load_rounds: 0,
             first_base: self.meta.settled.next(),
         }]);
-        // The cluster's settings and policies apply, and not those of the config file on this machine.
-        self.meta.file_owner = None;
+        self.forget_all_files(fx);
         // The restoring super has pinged no member and compiled no policy yet.
         for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
             member.hot.last_pinged_by = 0;

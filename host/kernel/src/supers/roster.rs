@@ -35,6 +35,7 @@ impl State {
                 (ChangeSubject::SuperRemoved(row.holder.display_name()), format!("seat {}", row.seat));
             fx.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });
             self.forget_readiness(row.seat, fx);
+            self.forget_file(row.holder.node);
         }
         // The order of removal matters: if no other seat is free, the seat of the super that was removed first is
         // freed.

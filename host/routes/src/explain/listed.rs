@@ -4,10 +4,10 @@ use api::text::shell_word;
 use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
 use config::builtin;
+use kernel::Standing;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
 use kernel::settlement::exceptions::Exception;
-use kernel::{Digest, Standing};
 
 use super::advice::{self, step};
 use super::sentences::label;
@@ -120,9 +120,8 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
 }
 
 /// The command that checks a service as the supers do. With another config, it could pass where they see a failure.
-fn check_command(url: &str, name: &str, component: &Digest, config: &str) -> String {
-    let is_builtin = builtin::is_builtin(name, component) || builtin::earlier_versions(name).contains(component);
-    let source = if is_builtin { format!("builtin:{name}") } else { "FILE".into() };
+fn check_command(url: &str, name: &str, config: &str) -> String {
+    let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
     format!("check {} --component {source} --policy-config {}", shell_word(url), shell_word(config))
 }
 
@@ -133,11 +132,8 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let Some(check) = &background.check else {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
     };
-    let try_service = explanation
-        .now
-        .endpoint
-        .as_ref()
-        .map(|url| check_command(url, &check.description.name, &check.component, &check.config));
+    let try_service =
+        explanation.now.endpoint.as_ref().map(|url| check_command(url, &check.description.name, &check.config));
     if let Some(cause) = explanation.cause.as_ref().filter(|_| checks::has_failed(explanation)) {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
@@ -162,9 +158,8 @@ mod tests {
 
     #[test]
     fn the_command_to_try_a_service_has_the_networks_check_and_survives_a_shell() {
-        let component = Digest::of(builtin::find("check-http").unwrap().component);
         assert_eq!(
-            check_command("http://[::1]", "check-http", &component, r#"{"expect":"it's"}"#),
+            check_command("http://[::1]", "check-http", r#"{"expect":"it's"}"#),
             r#"check 'http://[::1]' --component builtin:check-http --policy-config '{"expect":"it'\''s"}'"#
         );
     }

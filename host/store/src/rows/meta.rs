@@ -129,6 +129,7 @@ mod tests {
             restored: None,
             versions_next: None,
             file_owner: None,
+            config_files: None,
             policy_usage: None,
             holdings_digest: None,
             statement: None,

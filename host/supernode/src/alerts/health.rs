@@ -14,7 +14,7 @@ use super::decisions::{FailingPolicy, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
 use crate::checks::health::CheckHealth;
-use crate::policy_manager::Waiting;
+use crate::policy_manager::FileAlerts;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
@@ -57,8 +57,7 @@ pub struct Health {
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.
     pub failing_policies: Vec<FailingPolicy>,
-    /// Policies of this super's config file that the cluster does not accept yet.
-    pub waiting_policies: Vec<Waiting>,
+    pub config_files: FileAlerts,
     /// Each super with a seat, and the forged commands that it has proposed.
     pub forgeries: Vec<SuperForgeries>,
     /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
@@ -199,7 +198,7 @@ impl Health {
         }
         all.extend(self.decision_alerts());
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
-        all.extend(self.waiting_policies.iter().map(Waiting::alert));
+        all.extend(self.config_files.alerts());
         all.extend(self.checks.alerts.iter().cloned());
         all.extend(self.history.as_ref().and_then(history::alert));
         all.extend(self.expiring_certificate.iter().chain(&self.expiring_tokens).cloned());

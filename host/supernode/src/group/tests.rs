@@ -63,7 +63,7 @@ async fn a_store_of_another_cluster_or_key_is_rejected() {
     let error = start(&disks, new_cluster("prod", 1)).await.unwrap_err().to_string();
     assert!(error.contains("lab#") && error.contains("the config names prod"), "{error}");
     let error = start(&disks, new_cluster("lab", 2)).await.unwrap_err();
-    assert!(matches!(error, StartError::OtherKey { .. }), "{error}");
+    assert!(matches!(error, StartError::Identity(store::IdentityError::OtherKey { .. })), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,271 +1,269 @@
-//! Applies the policies and settings of the config file to the cluster, if the file may change them.
+//! Reports this super's config file to the cluster, and applies the edits that the cluster finds in it.
 //!
-//! Policies and settings belong to the cluster. A file changes them only if its content differs from the last time that
-//! this super read it, and only in a group of one super. Otherwise the super only logs how the file differs from the
-//! cluster. So a restored cluster, or a group that shrank to one super, preserves its policies and settings. See
-//! `protocol.md#policy-changes` and `protocol.md#settings`. With `run --watch-config`, edits also apply in a group.
+//! The rule is [`kernel::operator::config_file`]. A start, a reload and a task all run the same steps, and each step does
+//! only what the state still lacks. So waiting adds nothing to the log, and a restart loses no edit.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::sync::Arc;
 
+use api::text::{set_command, stage_command};
 use config::{Component, Config, PolicySource, builtin};
+use kernel::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
 use kernel::policies::decide::Slot;
-use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, SettingChange, State};
+use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, State};
+use parking_lot::MutexGuard;
+use server::NotLoaded;
+use tokio_util::sync::CancellationToken;
 
-use super::pending::PendingChange;
+use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::staging::digest_of;
-use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection};
+use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection, ignore_retryable};
 
-/// The policies and settings in a config file.
-#[derive(Clone, Debug, Default)]
-pub(super) struct FileContent {
-    settings: Vec<SettingChange>,
-    policies: BTreeMap<Slot, Digest>,
-    /// The policies that were in the slots' last rollbacks when the file was read.
-    rolled_back: Vec<Digest>,
+/// The config file as this process has last loaded it.
+pub(super) struct LoadedFile {
+    pub reading: FileReading,
+    /// The entries at the start of this process.
+    first_entries: BTreeMap<FileKey, FileEntry>,
+    pub policies: BTreeMap<Slot, FilePolicy>,
+    pub not_loaded: Option<NotLoaded>,
+}
+
+/// The policy of one slot in the file.
+#[derive(Clone)]
+pub(super) struct FilePolicy {
+    pub source: PolicySource,
+    /// `None` if the component cannot be read.
+    pub change: Option<PendingChange>,
+    /// The result of the last attempt to read or apply it.
+    pub result: Option<ProposalResult>,
+    /// The version of the settings at that attempt. Other limits may admit a policy that was refused.
+    settings_version: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct ReloadResult {
-    /// The result for each slot that the config names.
+    /// The result for each slot that has a policy in the config.
     pub slots: Vec<(Slot, ProposalResult)>,
-    /// The cluster settings that the file changed, as `key = value`. Settings that were removed from the file are not
-    /// included.
-    pub settings: Vec<String>,
-    /// Why the cluster rejected the settings; `None` = it accepted them.
-    pub settings_refused: Option<String>,
+    /// Number of cluster settings that this super has changed.
+    pub settings: usize,
 }
 
 impl PolicyManager {
-    /// Applies changed policies and settings of the config file if this is the only super of the group. Otherwise logs
-    /// how the file differs from the cluster.
-    pub async fn apply_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
-        let content = self.read_file_content(config).await?;
-        let last = self.inner.last_file.lock().replace(content.clone());
-        // A super that joins also sees a group of one for a moment: the founder, in the first entries of the log.
-        let replica = self.inner.group.replica();
-        if self.inner.group.members()?.iter().any(|member| Some(member.replica) != replica) {
-            return self.compare_file(config).await;
-        }
-        self.raise_level_for_checks(config).await?;
-        if !self.inner.group.read(State::follows_file) {
-            // The cluster does not know the last content of the file. So only differences from the content that this
-            // process read before count as changes. There are none if this is the first read since the start.
-            self.store_file_content(last.as_ref().unwrap_or(&content)).await?;
-            if last.is_none() {
-                let result = self.compare_file(config).await?;
-                self.stage_builtins(config).await?;
-                return Ok(result);
-            }
-        }
-        let mut result = self.apply_settings(content.settings).await?;
-        result.slots = self.apply_policies(config, differs_from_stored_file).await?;
-        self.stage_builtins(config).await?;
-        Ok(result)
+    pub(super) fn file(&self) -> MutexGuard<'_, Option<LoadedFile>> {
+        self.inner.file.lock()
     }
 
-    /// The feature level normally rises after the first round, which is too late for a file that configures checks. The
-    /// only super of a group needs no reports to know what all supers support.
-    async fn raise_level_for_checks(&self, config: &Config) -> Result<(), PolicyError> {
-        let has_checks = config.policies.contains_key(&Slot::Check)
-            || config.configured_settings.iter().any(|(key, _)| key.starts_with("checks."));
-        if has_checks && !self.inner.group.read(|state| state.has_level(Slot::Check.level())) {
-            let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.inner.group.now_ms() };
-            self.propose("raising the feature level", Command::RaiseLevel(raise)).await?;
-        }
-        Ok(())
-    }
-
-    /// Applies the edits of the config file since this process last read it, in a group of any size. Other supers may
-    /// apply the same edits at the same time.
-    pub async fn apply_file_edits(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
-        let _guard = self.inner.change_lock.lock().await;
-        self.inner.group.linearizable().await?;
-        let mut content = self.read_file_content(config).await?;
-        let last = self.inner.last_file.lock().clone();
-        let mut last = last.unwrap_or_else(|| content.clone());
-        let changes = self.inner.group.read(|state| state.edited_settings(&last.settings, &content.settings));
-        let settings = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
-        let mut result = if changes.is_empty() {
-            ReloadResult::default()
-        } else {
-            self.propose_settings(Operation::ChangeSettings(changes), settings).await?
-        };
-        if result.settings_refused.is_some() {
-            // Once the file is corrected, its valid edits must count as edits too.
-            content.settings.clone_from(&last.settings);
-        }
-        last.policies.retain(|slot, _| config.policies.contains_key(slot));
-        for (slot, policy) in &content.policies {
-            // The edit reaches this super late: another super has applied it, and an operator has rolled it back.
-            if content.rolled_back.contains(policy) && !last.rolled_back.contains(policy) {
-                last.policies.insert(*slot, *policy);
-            }
-        }
-        // An edited policy replaces the earlier one here only when its change ends, see `mark_applied`.
-        *self.inner.last_file.lock() = Some(FileContent { policies: last.policies.clone(), ..content });
-        result.slots = self.apply_policies(config, |_, slot, _, file| last.policies.get(&slot) != Some(&file)).await?;
-        Ok(result)
-    }
-
-    /// Begins a change for each slot whose policy `is_edit` selects, and compares the others with the cluster. A
-    /// pending change continues as long as the file names its policy.
-    async fn apply_policies(
-        &self,
-        config: &Config,
-        is_edit: impl Fn(&State, Slot, &PolicySource, Digest) -> bool,
-    ) -> Result<Vec<(Slot, ProposalResult)>, PolicyError> {
-        self.pending().retain(|slot, _| config.policies.contains_key(slot));
-        let mut results = Vec::new();
-        for (&slot, source) in &config.policies {
-            let result = match self.read_source(source).await? {
-                Ok(bytes) => {
-                    let file = digest_of(&bytes, &source.config);
-                    let pending = self.pending().get(&slot).filter(|change| change.policy == file).cloned();
-                    let change = pending.or_else(|| {
-                        self.inner.group.read(|state| {
-                            is_edit(state, slot, source, file)
-                                .then(|| PendingChange::new(state, slot, source, bytes, AuthMethod::File))
-                        })
-                    });
-                    if let Some(change) = change {
-                        results.push((slot, self.advance_file_change(change).await?));
-                        continue;
-                    }
-                    self.inner.group.read(|state| compare_policy(state, slot, file))
-                }
-                Err(refused) => refused,
+    /// Reads the components of a config, which replaces the one that was loaded before.
+    pub(crate) async fn load_file(&self, config: &Config) -> Result<(), PolicyError> {
+        let mut reading = FileReading::new(self.inner.node, &config.configured_settings);
+        let mut policies = BTreeMap::new();
+        for slot in Slot::ALL {
+            let Some(source) = config.policies.get(&slot) else {
+                reading.entries.insert(FileKey::Policy(slot), FileEntry::default());
+                continue;
             };
-            self.pending().remove(&slot);
-            log_result(slot, source, &result);
-            results.push((slot, result));
+            let mut policy = FilePolicy { source: source.clone(), change: None, result: None, settings_version: 0 };
+            match self.read_source(source).await? {
+                Ok(bytes) => {
+                    let change = PendingChange::new(slot, source, bytes, AuthMethod::File);
+                    reading.entries.insert(FileKey::Policy(slot), policy_entry(config, slot, change.policy));
+                    policy.change = Some(change);
+                }
+                Err(refused) => {
+                    log_result(slot, source, &refused);
+                    policy.result = Some(refused);
+                }
+            }
+            policies.insert(slot, policy);
         }
-        Ok(results)
-    }
-
-    /// Records that the change to this policy has ended, so that reading the same file again is no edit.
-    pub(super) async fn mark_applied(&self, slot: Slot, policy: Digest) -> Result<(), PolicyError> {
-        if self.inner.group.read(State::follows_file) {
-            self.operate(AuthMethod::File, "config file", Operation::StoreFilePolicy { slot, policy }).await?;
-        }
-        if let Some(last) = self.inner.last_file.lock().as_mut() {
-            last.policies.insert(slot, policy);
-        }
+        let mut file = self.file();
+        reading.is_new_super = file.as_ref().is_some_and(|file| file.reading.is_new_super);
+        let (first_entries, not_loaded) =
+            file.take().map_or_else(|| (reading.entries.clone(), None), |file| (file.first_entries, file.not_loaded));
+        let edited = reading.entries.iter().filter(|(key, entry)| first_entries.get(key) != Some(entry));
+        reading.unreported = edited.map(|(key, _)| key.clone()).collect();
+        *file = Some(LoadedFile { reading, first_entries, policies, not_loaded });
         Ok(())
     }
 
-    async fn read_file_content(&self, config: &Config) -> Result<FileContent, PolicyError> {
-        let change = |(key, value): &(String, String)| SettingChange { key: key.clone(), value: value.clone() };
-        let rolled_back = self.inner.group.read(|state| {
-            Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.last_rollback.as_ref()?.from).collect()
-        });
-        let settings = config.configured_settings.iter().map(change).collect();
-        let mut content = FileContent { settings, policies: BTreeMap::new(), rolled_back };
-        for (slot, source) in &config.policies {
-            if let Ok(bytes) = self.read_source(source).await? {
-                content.policies.insert(*slot, digest_of(&bytes, &source.config));
-            }
-        }
-        Ok(content)
-    }
-
-    /// Stores the file's content in the cluster, so that only later changes of the file apply.
-    async fn store_file_content(&self, content: &FileContent) -> Result<(), PolicyError> {
-        for (slot, policy) in &content.policies {
-            if self.inner.group.read(|state| state.slot(*slot).row.file_policy) != Some(*policy) {
-                let operation = Operation::StoreFilePolicy { slot: *slot, policy: *policy };
-                self.operate(AuthMethod::File, "config file", operation).await?;
-            }
-        }
-        // This must be the last step: once it is committed, later changes of the file apply to the cluster.
-        self.operate(AuthMethod::File, "config file", Operation::ApplyFileSettings(content.settings.clone())).await?;
-        Ok(())
-    }
-
-    /// Logs where the file differs from the cluster.
-    async fn compare_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
-        let differences: Vec<_> = self.inner.group.read(|state| {
-            let value = |key: &str| state.meta.settings.value(key);
-            let settings = config.configured_settings.iter().map(|(key, in_file)| (key, in_file, value(key)));
-            settings
-                .filter_map(|(key, in_file, in_cluster)| {
-                    Some((key.clone(), in_file.clone(), in_cluster.filter(|value| value != in_file)?))
-                })
-                .collect()
-        });
-        for (key, file, cluster) in &differences {
-            tracing::warn!(
-                key,
-                file,
-                cluster,
-                "config file differs from the cluster setting; the cluster setting applies. To change it: pingward \
-                 cluster set {key} {file}"
-            );
-        }
-        let slots = self.apply_policies(config, |_, _, _, _| false).await?;
-        Ok(ReloadResult { slots, settings: Vec::new(), settings_refused: None })
-    }
-
-    /// Applies the settings that changed in the file since it was last read.
-    async fn apply_settings(&self, file_settings: Vec<SettingChange>) -> Result<ReloadResult, PolicyError> {
-        let (new, effects) = self.inner.group.read(|state| {
-            let mut changes = state.changed_file_settings(&file_settings);
-            // Invalid settings have no effects. The cluster rejects them when they are proposed below.
-            let mut effects = state.preview_settings(&changes).unwrap_or_default();
-            // The file's check is staged after its settings. If it has none, an alert reports that.
-            effects.retain(|effect| effect.setting != "checks.mode" || state.active(Slot::Check).is_some());
-            changes.retain(|change| {
-                let is_in_file = file_settings.iter().any(|setting| setting.key == change.key);
-                is_in_file && state.meta.settings.value(&change.key).as_ref() != Some(&change.value)
-            });
-            let new: Vec<String> = changes.iter().map(|change| format!("{} = {}", change.key, change.value)).collect();
-            (new, effects)
-        });
-        for effect in &effects {
-            let (setting, members) = (effect.setting, effect.members);
-            tracing::warn!(setting, members, "the config file changes a setting: {}", effect.text);
-        }
-        self.propose_settings(Operation::ApplyFileSettings(file_settings), new).await
-    }
-
-    /// Returns `new` if the cluster accepts the operation, and otherwise its reason.
-    async fn propose_settings(&self, operation: Operation, new: Vec<String>) -> Result<ReloadResult, PolicyError> {
-        match self.operate(AuthMethod::File, "config file", operation).await {
-            Ok(_) => Ok(ReloadResult { settings: new, ..ReloadResult::default() }),
-            Err(PolicyError::Rejected { reject, .. }) => {
-                let why = describe_rejection(&reject);
-                tracing::warn!(why, "settings of the config file rejected; the cluster's settings stay");
-                Ok(ReloadResult { settings_refused: Some(why), ..ReloadResult::default() })
-            }
-            Err(error) => Err(error),
+    /// Sets [`FileReading::is_new_super`] for the loaded file.
+    pub(crate) fn set_new_super(&self, is_new_super: bool) {
+        if let Some(file) = self.file().as_mut() {
+            file.reading.is_new_super = is_new_super;
         }
     }
 
-    async fn stage_builtins(&self, config: &Config) -> Result<(), PolicyError> {
-        for slot in config.policies.keys() {
-            match self.stage_builtin(*slot).await {
+    /// Notes what the last reload has left out.
+    pub(crate) fn set_not_loaded(&self, not_loaded: Option<NotLoaded>) {
+        if let Some(file) = self.file().as_mut() {
+            file.not_loaded = not_loaded;
+        }
+    }
+
+    /// Whether this super commits without others. The seats would not tell, because a super that joins sees only the
+    /// founder in the first entries of the log.
+    pub(crate) fn is_alone(&self) -> bool {
+        let (members, replica) = (self.inner.group.members().unwrap_or_default(), self.inner.group.replica());
+        matches!(members.as_slice(), [only] if Some(only.replica) == replica)
+    }
+
+    /// Loads a config while this super runs, and applies it.
+    pub(crate) async fn reload_file(&self, config: &Config) -> Result<ReloadResult, PolicyError> {
+        let _guard = self.inner.change_lock.lock().await;
+        self.load_file(config).await?;
+        self.apply_file().await
+    }
+
+    /// Applies the edits of the loaded file as far as the cluster accepts them now, and logs the other differences. Once
+    /// the super has started, the caller must hold the change lock.
+    pub(crate) async fn apply_file(&self) -> Result<ReloadResult, PolicyError> {
+        if !self.inner.group.read(State::is_created) {
+            return Ok(ReloadResult::default());
+        }
+        self.inner.group.linearizable().await?;
+        let settings = self.apply_edits().await?;
+        for slot in Slot::ALL {
+            match self.stage_last_resort(slot).await {
                 Err(error @ PolicyError::Rejected { .. }) => {
                     tracing::warn!(slot = slot.name(), %error, "cannot stage the builtin policy");
                 }
                 result => result?,
             }
         }
+        Ok(ReloadResult { slots: self.compare_file(), settings })
+    }
+
+    /// Applies edits as soon as the cluster accepts them, until the node drains.
+    ///
+    /// # Errors
+    /// [`PolicyError`] when the group has ended.
+    pub async fn run_file_edits(self, draining: CancellationToken) -> Result<(), PolicyError> {
+        let work = async {
+            loop {
+                let guard = self.inner.change_lock.lock().await;
+                ignore_retryable(self.apply_edits().await.map(drop))?;
+                drop(guard);
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = draining.cancelled() => Ok(()),
+            result = work => result,
+        }
+    }
+
+    /// Returns the number of changed settings.
+    async fn apply_edits(&self) -> Result<usize, PolicyError> {
+        self.report_file().await?;
+        let settings = self.apply_settings().await?;
+        for slot in Slot::ALL {
+            self.apply_policy(slot).await?;
+        }
+        Ok(settings)
+    }
+
+    async fn report_file(&self) -> Result<(), PolicyError> {
+        let group = &self.inner.group;
+        // The level normally rises after a round, but the first round needs the file's policies. A single super needs
+        // no reports to know what all supers support.
+        if !group.read(|state| state.has_level(FeatureLevel::NEWEST)) && self.is_alone() {
+            let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: group.now_ms() };
+            self.propose("raising the feature level", Command::RaiseLevel(raise)).await?;
+        }
+        let Some(reading) = self.file().as_ref().map(|file| file.reading.clone()) else { return Ok(()) };
+        if group
+            .read(|state| state.accepts_file_of(reading.node) && (reading.is_new_super || !state.knows_file(&reading)))
+        {
+            self.operate(AuthMethod::File, "config file", Operation::ReadFile(Box::new(reading))).await?;
+            self.set_new_super(false);
+            // The leader can answer before this super has applied the command, and the next steps read the local state.
+            group.linearizable().await?;
+        }
         Ok(())
     }
 
-    /// Stages the slot's builtin policy with its default config, if that was not done before. An automatic rollback
-    /// ends with this policy, so its config must not come from the config file, which may be the cause of the faults.
-    async fn stage_builtin(&self, slot: Slot) -> Result<(), PolicyError> {
-        let Some(builtin) = builtin::for_slot(slot) else { return Ok(()) };
-        let source =
-            PolicySource { component: Component::Builtin(builtin.name.to_owned()), config: builtin.config.to_owned() };
-        let Ok(bytes) = self.read_source(&source).await? else { return Ok(()) };
-        let policy = digest_of(&bytes, &source.config);
-        if self.inner.group.read(|state| state.slot(slot).row.builtin) == Some(policy) {
+    async fn apply_settings(&self) -> Result<usize, PolicyError> {
+        let due = self.inner.group.read(|state| {
+            let changes = Some(state.pending_file_settings()).filter(|changes| !changes.is_empty())?;
+            state.check_file_settings(&changes).ok()?;
+            let mut effects = state.preview_settings(&changes).unwrap_or_default();
+            // The file's check is staged after its settings. If it has none, an alert reports that.
+            effects.retain(|effect| effect.setting != "checks.mode" || state.active(Slot::Check).is_some());
+            Some((changes, effects))
+        });
+        let Some((changes, effects)) = due else { return Ok(0) };
+        match self.operate(AuthMethod::File, "config file", Operation::ChangeSettings(changes.clone())).await {
+            // Another super was first, or the attempt has opened a request for approvals, which an alert reports.
+            Err(PolicyError::Rejected { reject, .. }) => {
+                tracing::debug!(why = describe_rejection(&reject), "settings of the config file not changed");
+                return Ok(0);
+            }
+            result => result?,
+        };
+        for effect in effects {
+            let (setting, members) = (effect.setting, effect.members);
+            tracing::warn!(setting, members, "the config file changes a setting: {}", effect.text);
+        }
+        for change in &changes {
+            let change = format!("{} = {}", change.key, change.value);
+            tracing::info!(change, "cluster setting changed; it applies from the round after the next one");
+        }
+        Ok(changes.len())
+    }
+
+    async fn apply_policy(&self, slot: Slot) -> Result<(), PolicyError> {
+        let policy = self.file().as_ref().and_then(|file| file.policies.get(&slot).cloned());
+        let Some(FilePolicy { source, change: Some(mut change), result: before, settings_version: tried }) = policy
+        else {
+            return Ok(());
+        };
+        let (is_wanted, settings_version) =
+            self.inner.group.read(|state| (change.ending(state).is_none(), state.meta.settings_version));
+        if !is_wanted || matches!(before, Some(ProposalResult::Refused { .. })) && tried == settings_version {
             return Ok(());
         }
-        let is_staged = self.inner.group.read(|state| state.policies.contains_key(&policy));
-        if !is_staged && let Err(findings) = self.stage(slot, bytes, &source.config, AuthMethod::File, None).await? {
+        let result = self.advance(&mut change).await?;
+        let is_repeated = matches!((&before, &result), (Some(ProposalResult::Waiting(old)), ProposalResult::Waiting(new))
+            if discriminant(&old.obstacle) == discriminant(&new.obstacle));
+        if !is_repeated {
+            log_result(slot, &source, &result);
+        }
+        if let Some(file) = self.file().as_mut() {
+            file.policies
+                .insert(slot, FilePolicy { source, change: Some(change), result: Some(result), settings_version });
+        }
+        Ok(())
+    }
+
+    /// Logs where the file names other values than the cluster has, and returns the result of each slot.
+    fn compare_file(&self) -> Vec<(Slot, ProposalResult)> {
+        let file = self.file();
+        let Some(LoadedFile { reading, policies, .. }) = file.as_ref() else { return Vec::new() };
+        self.inner.group.read(|state| {
+            for (key, entry) in reading.entries.iter().filter(|(_, entry)| entry.written != FileValue::Absent) {
+                if !state.agrees_with_file(key, entry) && !state.is_pending_edit(key, &entry.effective) {
+                    let command = command_for(key, entry, policies);
+                    tracing::warn!(%key, command, "config file differs from the cluster; the cluster's value applies");
+                }
+            }
+            let result = |policy: &FilePolicy| policy.result.clone().or_else(|| policy.change.as_ref()?.ending(state));
+            policies.iter().filter_map(|(slot, policy)| Some((*slot, result(policy)?))).collect()
+        })
+    }
+
+    /// Stages the slot's builtin policy with its default config, unless the slot has a last resort. An automatic rollback
+    /// ends with this policy, so its config must not come from the config file, which may be the cause of the faults. An
+    /// upgrade keeps the earlier version, because a new one would lack its approvals.
+    async fn stage_last_resort(&self, slot: Slot) -> Result<(), PolicyError> {
+        let is_missing = self.inner.group.read(|state| state.slot(slot).row.builtin.is_none());
+        let Some(builtin) = builtin::for_slot(slot).filter(|_| is_missing) else { return Ok(()) };
+        let policy = digest_of(builtin.component, builtin.config);
+        if !self.inner.group.read(|state| state.policies.contains_key(&policy))
+            && let Err(findings) =
+                self.stage(slot, Arc::from(builtin.component), builtin.config, AuthMethod::File, None).await?
+        {
             tracing::warn!(
                 slot = slot.name(),
                 ?findings,
@@ -273,41 +271,38 @@ impl PolicyManager {
             );
             return Ok(());
         }
-        self.operate(AuthMethod::File, "builtin", Operation::SetBuiltin { slot, policy }).await?;
-        Ok(())
+        self.operate(AuthMethod::File, "builtin", Operation::SetBuiltin { slot, policy }).await.map(drop)
     }
 }
 
-/// Whether the policy differs from the one that the cluster has stored for the file of its only super.
-fn differs_from_stored_file(state: &State, slot: Slot, source: &PolicySource, file: Digest) -> bool {
-    let row = &state.slot(slot).row;
-    let Some(stored) = row.file_policy else { return true };
-    let is_current = row.active == Some(stored) || state.slot(slot).row.target() == Some(stored);
-    // A new version of a builtin is no edit of the file. It replaces the old version, but not an operator's choice.
-    stored != file && (is_current || !is_earlier_version(stored, source))
+fn policy_entry(config: &Config, slot: Slot, policy: Digest) -> FileEntry {
+    let written = match config.named_policy(slot) {
+        None => FileValue::Absent,
+        Some(PolicySource { component: Component::Builtin(name), config }) => FileValue::builtin(name, config),
+        Some(PolicySource { component: Component::File(_), .. }) => FileValue::Policy(policy),
+    };
+    FileEntry { written, effective: FileValue::Policy(policy) }
 }
 
-fn compare_policy(state: &State, slot: Slot, file: Digest) -> ProposalResult {
-    if state.slot(slot).row.target() == Some(file) {
-        ProposalResult::Unchanged { policy: file }
-    } else {
-        ProposalResult::OverriddenByCluster { file, active: state.slot(slot).row.active }
+/// The command that gives the cluster the value of an entry, which may be from another super's file.
+pub(super) fn command_for(key: &FileKey, entry: &FileEntry, own: &BTreeMap<Slot, FilePolicy>) -> String {
+    match (key, &entry.effective) {
+        (FileKey::Setting(name), FileValue::Setting(value)) => set_command(name, value),
+        (FileKey::Policy(slot), FileValue::Policy(digest)) => {
+            match own.get(slot).filter(|own| own.change.as_ref().is_some_and(|change| change.policy == *digest)) {
+                Some(own) => stage_command(*slot, &own.source),
+                None => format!("pingward policy stage {slot} COMPONENT --policy-config JSON --activate"),
+            }
+        }
+        // Only a check can be absent, and no command removes it.
+        _ => set_command("checks.mode", "off"),
     }
 }
 
-pub(super) fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
+fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
     let (slot, component) = (slot.name(), source.component.to_string());
     match outcome {
-        ProposalResult::Unchanged { policy } => tracing::info!(slot, component, %policy, "policy unchanged"),
-        ProposalResult::OverriddenByCluster { file, active } => {
-            let active = active.map(|active| active.to_string());
-            let active = active.as_deref().unwrap_or("none");
-            tracing::warn!(
-                slot, component, %file, active,
-                "config file names another policy than the cluster; the cluster's policy applies. To change it: \
-                 pingward policy stage, then activate"
-            );
-        }
+        ProposalResult::Unchanged { .. } | ProposalResult::OverriddenByCluster { .. } => {}
         // The log of the start names the policies of a new cluster.
         ProposalResult::Scheduled(s) if s.first_round.0 == 1 => {}
         ProposalResult::Scheduled(s) => {
@@ -326,11 +321,4 @@ pub(super) fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalRe
             tracing::error!(slot, component, why, "policy rejected; keeping the active policy");
         }
     }
-}
-
-/// Whether an earlier release read this source as that policy.
-fn is_earlier_version(policy: Digest, source: &PolicySource) -> bool {
-    let Component::Builtin(name) = &source.component else { return false };
-    let config = Digest::of(source.config.as_bytes());
-    builtin::earlier_versions(name).into_iter().any(|component| Digest::of_policy(component, config) == policy)
 }

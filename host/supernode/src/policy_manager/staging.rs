@@ -23,8 +23,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 pub enum ProposalResult {
     /// The policy is already active or scheduled.
     Unchanged { policy: Digest },
-    /// The config file names another policy than the cluster, and the cluster's policy applies. Either the file names
-    /// the same policy as before, or the file may not change this cluster: see `protocol.md#policy-changes`.
+    /// The config file names another policy than the cluster, and the cluster's policy applies. See
+    /// `protocol.md#the-config-file`.
     OverriddenByCluster {
         /// The policy in the file.
         file: Digest,
@@ -82,7 +82,7 @@ impl PolicyManager {
             Ok(bytes) => bytes,
             Err(refused) => return Ok(refused),
         };
-        let mut change = self.inner.group.read(|state| PendingChange::new(state, slot, source, bytes, by));
+        let mut change = PendingChange::new(slot, source, bytes, by);
         let began = Instant::now();
         loop {
             match self.advance(&mut change).await? {

@@ -73,6 +73,8 @@ impl Waiting {
             }
         };
         let summary = format!("the {slot} policy {policy} of the config file {status}");
-        AlertCode::PolicyUnapproved.alert(summary, format!("{remedy}; this super then activates it")).about(slot)
+        AlertCode::PolicyUnapproved
+            .alert(summary, format!("{remedy}; a super with that file then activates it"))
+            .about(slot)
     }
 }

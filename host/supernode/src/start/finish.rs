@@ -40,6 +40,8 @@ impl Startup {
     pub async fn finish(self, base: Base, context: &Arc<Context>, rounds: Box<Supernode>) -> anyhow::Result<Node> {
         let (group, tasks, config) = (self.part.group.clone(), base.tasks.clone(), base.config.clone());
         base.startup_router.set_waiting_for("the super is preparing its policies");
+        self.part.policies.load_file(&config).await?;
+        self.part.policies.set_new_super(self.replica.joins);
         let has_state = group.read(State::is_created);
         let prepared = if has_state && group.exclusion().is_none() { self.prepare(&config).await } else { Ok(()) };
         // A super that is excluded from its group serves only its own API, which shows the reason. This is checked
@@ -77,25 +79,36 @@ impl Startup {
         // Compile the active policies before any round opens, even if this super reported them as ready before it
         // restarted.
         part.policies.compile_missing(&mut BTreeSet::new()).await?;
-        let mut reload = part.policies.apply_file(config).await?;
-        for _ in 0..FOUNDER_RETRIES {
-            if !has_failed_step(&part.group, &reload) {
-                break;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            reload = part.policies.apply_file(config).await?;
+        // A start must not wait for other supers, so in a group the task of `run_policies` applies the file.
+        if part.policies.is_alone() {
+            self.apply_file().await?;
         }
-        check_founder_policies(&part.group, &reload)?;
         self.update_own_address().await;
         part.listed.set(config);
         if replica.addresses.is_alone() {
             addresses::warn_missing_supers(&part.group, part.node);
         }
         if let Some(marker) = &replica.marker {
-            marker.write(&part.group.read(|state| state.meta.cluster.to_string()));
+            let cluster = part.group.read(|state| state.meta.cluster.clone());
+            marker.write(&cluster.to_string());
+            server::write_identity(&config.data_dir, &cluster, part.node);
         }
         log_start(config, part, self.grpc, self.rest, replica.created);
         Ok(())
+    }
+
+    /// Applies the config file before the next round, which may be the first one.
+    async fn apply_file(&self) -> anyhow::Result<()> {
+        let part = &self.part;
+        let mut reload = part.policies.apply_file().await?;
+        for _ in 0..FOUNDER_RETRIES {
+            if !has_failed_step(&part.group, &reload) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            reload = part.policies.apply_file().await?;
+        }
+        check_founder_policies(&part.group, &reload)
     }
 
     /// Starts the tasks that run shadows, compile new policies and activate those of the config file.
@@ -111,7 +124,7 @@ impl Startup {
         });
         tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
         tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
-        tasks.spawn("pending policy changes", part.policies.clone().run_pending_changes(tasks.draining()));
+        tasks.spawn("edits of the config file", part.policies.clone().run_file_edits(tasks.draining()));
     }
 
     /// Updates the address of this super in the cluster's state, and so in the directory, after the super has moved.

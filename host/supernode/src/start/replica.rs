@@ -7,10 +7,10 @@ use std::time::Duration;
 use config::{Config, ConfigError, Storage};
 use kernel::{ClusterId, CreateCluster, Genesis, NodeId, Super};
 use net::disk_space;
-use server::Base;
+use server::{Base, ClusterMarker};
 use store::{StatementLimits, Store, StoreError};
 
-use super::addresses::{ClusterMarker, SuperAddresses};
+use super::addresses::SuperAddresses;
 use super::reserve::with_reserved_space;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::metrics::SuperMetrics;
@@ -30,6 +30,8 @@ pub(super) struct Replica {
     pub in_memory: bool,
     /// Whether this start has created the cluster.
     pub created: bool,
+    /// Whether this super has started without data, to join a cluster.
+    pub joins: bool,
 }
 
 impl Replica {
@@ -79,7 +81,17 @@ impl Replica {
             let error = anyhow::Error::new(error);
             if may_be_full { error.context(disk_space::describe(&config.data_dir)) } else { error }
         })?;
-        Ok(Self { store, group, connector, metrics, addresses, marker, in_memory, created })
+        Ok(Self {
+            store,
+            group,
+            connector,
+            metrics,
+            addresses,
+            marker,
+            in_memory,
+            created,
+            joins: is_empty && !creates_cluster,
+        })
     }
 }
 

@@ -59,6 +59,6 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
 }
 
 #[test]
-fn a_copy_with_the_name_of_a_builtin_has_no_documentation() {
+fn a_copy_with_the_name_of_a_builtin_has_no_known_defaults() {
     assert!(of(builtin::BAN.name, &Digest::of(b"a copy")).is_none());
 }

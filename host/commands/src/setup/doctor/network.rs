@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::super::health::local_api;
-use super::{Finding, Verdict, history, service, url};
+use super::{Finding, Verdict, differences, history, service, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::own_port;
@@ -48,7 +48,7 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
     let (mut findings, mut supers) = (removed_supers(config, &known), known.supers());
     let api = local_api(config)?;
     // A running node answers a call back with its own key, so the check needs that key.
-    let running = timeout(NODE_TIMEOUT, check_running(config, &api, own_key.as_ref().map(NodeKey::id))).await;
+    let running = timeout(NODE_TIMEOUT, Box::pin(check_running(config, &api, own_key.as_ref().map(NodeKey::id)))).await;
     let can_answer = if running.is_err() {
         findings.push(Finding::problem(
             "node",
@@ -122,6 +122,9 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         && let Ok(policies) = api.read("/v1/policies").await
     {
         findings.extend(earlier_failures(&policies, &group.alerts));
+        if let Ok(settings) = api.read("/v1/settings").await {
+            findings.extend(differences::check(config, &settings, &policies));
+        }
     }
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
     let alerts = alerts.filter(|alert| alert.code != HistoryReach::ALERT_CODE);

@@ -10,6 +10,7 @@ use super::Super;
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
 use crate::members::list::sync::ListChange;
+use crate::operator::config_file::FileReading;
 use crate::operator::names::OperatorRole;
 use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
@@ -221,6 +222,10 @@ pub enum Operation {
     /// their value.
     #[n(12)]
     ApplyFileSettings(#[n(0)] Vec<SettingChange>),
+    /// Reports what a super's [config file](crate::operator::config_file) says. From feature level 8 on, supers propose
+    /// this instead of [`Operation::StoreFilePolicy`] and [`Operation::ApplyFileSettings`].
+    #[n(120)]
+    ReadFile(#[n(0)] Box<FileReading>),
     /// Adds a validator, or changes its name or address.
     #[n(15)]
     AddValidator(#[n(0)] Validator),

@@ -1,10 +1,6 @@
-//! Changes of the cluster's settings: by an operator, or by the config file of the only super.
-//!
-//! The settings belong to the cluster. A file changes only the settings that differ from those that the same super last
-//! read in it. A restored cluster and a group that shrank to one super therefore keep their settings.
+//! Changes of the cluster's settings.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use alloc::string::ToString;
 
 use super::Decision;
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
@@ -128,74 +124,4 @@ impl State {
             settings.accept_versions = versions.clone();
         }
     }
-
-    /// Whether a change of the config file changes the cluster's settings. From feature level 1 on, it does so only in
-    /// a group of one super, and only if the stored file settings are from the same super. Otherwise the file's
-    /// settings are only stored, so that later changes of the file apply.
-    pub fn follows_file(&self) -> bool {
-        !self.has_level(FeatureLevel::ONE)
-            || self.meta.file_owner.is_some() && self.meta.file_owner == self.only_super()
-    }
-
-    /// Settings that changed in a config file since it was last read. A setting that was removed returns to its
-    /// default.
-    pub fn changed_file_settings(&self, file_settings: &[SettingChange]) -> Vec<SettingChange> {
-        differences(&self.meta.file_settings, &normalize(file_settings))
-    }
-
-    /// The changes between two versions of a config file, without those that the cluster has made or scheduled.
-    pub fn edited_settings(&self, before: &[SettingChange], after: &[SettingChange]) -> Vec<SettingChange> {
-        let coming = self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next);
-        let mut changes = differences(&normalize(before), &normalize(after));
-        changes.retain(|change| coming.value(&change.key).as_ref() != Some(&change.value));
-        changes
-    }
-
-    /// Applies the changes of the config file since it was last read.
-    pub(super) fn apply_file_settings(
-        &mut self,
-        file_settings: &[SettingChange],
-        decision: Decision<'_>,
-        fx: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        if file_settings.len() > SETTING_CHANGES {
-            return Err(Rejection::OutOfBounds { what: "settings".into(), min: 0, max: SETTING_CHANGES as u64 });
-        }
-        let current = normalize(file_settings);
-        if !self.follows_file() {
-            self.meta.file_owner = self.only_super();
-            self.meta.file_settings = current;
-            return Ok(Reply::Changed { count: 0 });
-        }
-        let changes = self.changed_file_settings(file_settings);
-        if changes.is_empty() {
-            return Ok(Reply::Changed { count: 0 });
-        }
-        let reply = self.change_settings(&changes, decision, fx)?;
-        self.meta.file_settings = current;
-        Ok(reply)
-    }
-}
-
-/// Settings in canonical form and order, with their full names: `10_000` equals `10000`. An invalid value stays as it
-/// is, and is refused later.
-fn normalize(file_settings: &[SettingChange]) -> Vec<(String, String)> {
-    let normalize_one = |change: &SettingChange| {
-        let mut settings = Settings::default();
-        let value = settings.set_unchecked(&change.key, &change.value).ok().and_then(|()| settings.value(&change.key));
-        (Settings::full_name(&change.key).to_string(), value.unwrap_or_else(|| change.value.clone()))
-    };
-    let mut all: Vec<(String, String)> = file_settings.iter().map(normalize_one).collect();
-    all.sort();
-    all.dedup_by(|a, b| a.0 == b.0);
-    all
-}
-
-/// The settings that are new or changed, and the defaults of those that were removed.
-fn differences(last: &[(String, String)], current: &[(String, String)]) -> Vec<SettingChange> {
-    let defaults = Settings::default();
-    let removed = last.iter().filter(|(key, _)| current.iter().all(|(other, _)| other != key));
-    let removed = removed.map(|(key, _)| (key.clone(), defaults.value(key).unwrap_or_default()));
-    let new = current.iter().filter(|setting| !last.contains(setting)).cloned();
-    new.chain(removed).map(|(key, value)| SettingChange { key, value }).collect()
 }

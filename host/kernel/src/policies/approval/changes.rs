@@ -132,11 +132,31 @@ impl State {
             Consent::Nobody | Consent::Socket | Consent::Approvers(_) => return Ok(None),
         };
         let Some(words) = self.describe_change(operation)? else { return Ok(None) };
-        let fits = |open: &&ChangeRequest| open.lines.starts_with(&words.binding) && self.void_cause(open).is_none();
-        let open = self.change_requests(decision.now_ms).find(fits).cloned();
+        let open = self.request_with(&words, decision.now_ms).cloned();
         let request = open.unwrap_or_else(|| self.open_request(operation, words, decision, fx));
+        self.check_request_signed(scope, &request).map(|()| Some(request.number))
+    }
+
+    /// Refuses an operation whose request is open and still lacks approvals.
+    pub(crate) fn check_open_request(&self, operation: &Operation) -> Result<(), Rejection> {
+        if let Consent::Approvers(scope) = operation.properties().consent
+            && self.needs_approval(scope)
+            && let Some(words) = self.describe_change(operation)?
+            && let Some(request) = self.request_with(&words, self.meta.stamp_ms)
+        {
+            return self.check_request_signed(scope, request);
+        }
+        Ok(())
+    }
+
+    fn request_with(&self, words: &Words, now_ms: u64) -> Option<&ChangeRequest> {
+        self.change_requests(now_ms)
+            .find(|open| open.lines.starts_with(&words.binding) && self.void_cause(open).is_none())
+    }
+
+    fn check_request_signed(&self, scope: Scope, request: &ChangeRequest) -> Result<(), Rejection> {
         let missing = self.approvers().and_then(|approvers| approvers.shortfall(request.approvals.iter().copied()));
-        let Some((signed, needed, missing)) = missing else { return Ok(Some(request.number)) };
+        let Some((signed, needed, missing)) = missing else { return Ok(()) };
         Err(Rejection::Approval(ApprovalError::Requested { scope, number: request.number, signed, needed, missing }))
     }
 

@@ -2,6 +2,7 @@ use super::changes::Void;
 use super::*;
 use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::members::admission::Terms;
+use crate::operator::config_file::FileReading;
 use crate::points::amounts::{Basis, Decimals, Price};
 use crate::points::payout::tests::{close_with, previewed, rate, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
@@ -301,6 +302,19 @@ fn the_config_file_needs_approvals_too() {
     world.operate("", Operation::ApplyFileSettings(Vec::new())).reply.unwrap();
     let number = world.ask_approvers(&Operation::ApplyFileSettings(interval("5000")));
     assert_eq!(world.ask_approvers(&Operation::ChangeSettings(interval("5000"))), number);
+}
+
+#[test]
+fn an_edited_setting_stays_pending_while_its_request_waits() {
+    let mut world = World::with_keys(&[]);
+    world.raise_level(FeatureLevel::NEWEST);
+    world.require_all();
+    let reading = FileReading::new(world.state.only_super().unwrap(), &[("round.interval_ms".into(), "5_000".into())]);
+    world.operate("", Operation::ReadFile(Box::new(reading))).reply.unwrap();
+    assert_eq!(world.state.check_file_settings(&interval("5000")), Ok(()), "the first attempt opens the request");
+    world.ask_approvers(&Operation::ChangeSettings(interval("5000")));
+    assert_eq!(world.state.pending_file_settings(), interval("5000"));
+    assert!(matches!(world.state.check_file_settings(&interval("5000")), Err(Rejection::Approval(_))));
 }
 
 #[test]

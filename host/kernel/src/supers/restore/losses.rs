@@ -143,6 +143,7 @@ impl Comparison<'_> {
             forgeries: _,
             file_settings: _,
             file_owner: _,
+            config_files: _,
             // Rounds continue from the backup.
             settled: _,
             settled_ms: _,

@@ -61,11 +61,7 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     wait_for_rounds(&super_1, 2).await;
 
     approve(&super_1, policy, &[&bob]).await;
-    until(&super_1, "the activation", |state| {
-        let row = &state.slot(Slot::Ban).row;
-        (row.active == Some(policy) && row.file_policy == Some(policy)).then_some(())
-    })
-    .await;
+    until(&super_1, "the activation", |state| (state.slot(Slot::Ban).row.active == Some(policy)).then_some(())).await;
     assert_eq!(approval_alerts(&super_1), []);
     let store = Arc::clone(&super_1.context().part::<SuperPart>().unwrap().store);
     let (mut stagings, mut activations) = (0, Vec::new());

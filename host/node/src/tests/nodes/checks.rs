@@ -140,7 +140,7 @@ async fn observed_checks_reach_followers_and_the_pool_once_their_network_is_allo
     timeout(HANG, alerted).await.unwrap();
     assert!(mirrors.iter().all(|mirror| mirror.connections.load(Ordering::SeqCst) == 0));
 
-    part.reload(&Config { check_filter: loopback(), ..config }, false).await;
+    part.reload(&Config { check_filter: loopback(), ..config }).await;
     let passed = result(&followers[0], CheckOutcome::Passed, "answered 200").await;
     assert!(!passed.checks.unwrap().is_enforced);
     result(&followers[1], CheckOutcome::Failed, "answered 404").await;
@@ -255,23 +255,5 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
     assert!(ask(&super_1, 0, &invalid).await.unwrap_err().to_string().starts_with("the service is invalid: the path"));
     assert_eq!(mirror.connections.load(Ordering::SeqCst), 1);
     assert!(group(&super_1).read(|state| state.members[&key(0).id()].profile.service.is_none()));
-    super_1.stop().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_version_of_a_builtin_does_not_replace_the_check_that_an_operator_chose() {
-    let lab = Lab::new();
-    let mut config = founder(&lab, "observe");
-    let super_1 = lab.start_with(config.clone()).await.unwrap();
-    // An earlier release read this file, and the active check is another one.
-    let source = check_http("/in-the-file");
-    let earlier = config::builtin::earlier_versions("check-http")[0];
-    let policy = Digest::of_policy(earlier, Digest::of(source.config.as_bytes()));
-    let operation = Operation::StoreFilePolicy { slot: Slot::Check, policy };
-    group(&super_1).propose(testing::operate(operation, "test", 0)).await.unwrap().unwrap();
-    config.policies.insert(Slot::Check, source);
-    let reload = reload_config(&super_1, &config).await.unwrap();
-    let (_, outcome) = reload.slots.iter().find(|(slot, _)| *slot == Slot::Check).unwrap();
-    assert!(matches!(outcome, ProposalResult::OverriddenByCluster { .. }), "{outcome:?}");
     super_1.stop().await.unwrap();
 }

@@ -7,11 +7,13 @@ use config::builtin;
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
 use kernel::{FeatureLevel, Operation};
 use server::Replica as _;
-use supernode::policy_manager::{Obstacle, Waiting};
+use supernode::policy_manager::{FileAlerts, Obstacle, Waiting};
 
 use super::cluster::TestCluster;
 use super::records::{TestValidator, operate, start_cluster, stop_all};
 use super::*;
+
+mod seeded;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Edit {
@@ -51,13 +53,27 @@ fn digest(source: &PolicySource) -> Digest {
     Digest::of_policy(Digest::of(&bytes(&source.component)), Digest::of(source.config.as_bytes()))
 }
 
-fn waiting(node: &Node) -> Vec<Waiting> {
-    node.context().part::<SuperPart>().unwrap().policies.waiting()
+fn file_alerts(node: &Node) -> FileAlerts {
+    node.context().part::<SuperPart>().unwrap().policies.file_alerts()
 }
 
-/// Waits until the pending changes of a super meet a condition. Each round checks it again.
+fn waiting(node: &Node) -> Vec<Waiting> {
+    file_alerts(node).waiting
+}
+
+/// Waits until the alerts of a super meet a condition. Each entry of the log checks it again.
+async fn until_alerts(node: &Node, what: &str, condition: impl Fn(&FileAlerts) -> bool) {
+    let mut applied = group(node).applied();
+    let met = timeout(HANG, async {
+        while !condition(&file_alerts(node)) {
+            applied.changed().await.unwrap();
+        }
+    });
+    assert!(met.await.is_ok(), "timeout while waiting for {what}: {:?}", file_alerts(node));
+}
+
 async fn until_waiting(node: &Node, what: &str, condition: impl Fn(&[Waiting]) -> bool) {
-    until(node, what, |_| condition(&waiting(node)).then_some(())).await;
+    until_alerts(node, what, |alerts| condition(&alerts.waiting)).await;
 }
 
 struct Table {
@@ -127,9 +143,9 @@ impl Table {
         }
         let config = self.cluster.config_mut(0).clone();
         let contexts: Vec<_> = self.cluster.supers().into_iter().map(|node| node.context()).collect();
-        let reloads =
-            contexts.iter().map(|context| context.part::<SuperPart>().unwrap().reload(&config, self.size > 1));
+        let reloads = contexts.iter().map(|context| context.part::<SuperPart>().unwrap().reload(&config));
         futures_util::future::join_all(reloads).await;
+        while group(self.first()).linearizable().await.is_err() {}
     }
 
     async fn require_approvals(&mut self) {
@@ -162,7 +178,7 @@ impl Table {
     async fn run_edits(&mut self, trigger: Trigger) {
         for edit in [Edit::Component, Edit::Rebuild, Edit::Config, Edit::Invalid] {
             let cell = format!("{edit:?} at a {trigger:?} of {} supers, edit {}", self.size, self.edits);
-            let applies = edit != Edit::Invalid && (self.size == 1 || trigger == Trigger::Reload);
+            let applies = edit != Edit::Invalid;
             let approver = self.approver.clone().filter(|_| applies);
             if approver.is_some() {
                 self.stop_validator().await;
@@ -170,6 +186,8 @@ impl Table {
             let (before, policies) = (self.targets().await, self.edit(edit));
             self.load(&policies, trigger).await;
             if !applies {
+                let names_all = |alert: &api::view::Alert| alert.summary.matches("is rejected:").count() == 4;
+                until_alerts(self.first(), &cell, |alerts| alerts.not_applied.as_ref().is_some_and(names_all)).await;
                 assert_eq!((self.targets().await, waiting(self.first())), (before, vec![]), "{cell}");
                 continue;
             }
@@ -209,6 +227,7 @@ impl Table {
     async fn reload_signing(&mut self, source: PolicySource) -> Vec<Digest> {
         self.policies.insert(Slot::Signing, source);
         self.load(&self.policies.clone(), Trigger::Reload).await;
+        until_alerts(self.first(), "the staging", |alerts| alerts.not_applied.is_none()).await;
         waiting(self.first()).iter().map(|change| change.policy).collect()
     }
 
@@ -231,8 +250,8 @@ impl Table {
         }
         assert_eq!(self.reload_signing(second).await, [], "the operator's choice stays");
         self.load(&self.policies.clone(), Trigger::Start).await;
+        while group(self.first()).linearizable().await.is_err() {}
         assert_eq!(waiting(self.first()), [], "the operator's choice stays after a restart");
-        self.cluster.leader().await;
 
         assert_eq!(self.reload_signing(third.clone()).await, [digest(&third)]);
         self.age_candidates().await;
@@ -261,7 +280,7 @@ async fn a_single_super_applies_every_edit_at_a_start_and_at_a_reload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_applies_every_watched_edit_and_none_at_a_start() {
+async fn a_group_applies_every_edit_at_a_start_and_at_a_reload() {
     let mut table = Table::new(3).await;
     table.run_edits(Trigger::Reload).await;
     table.run_interruptions().await;

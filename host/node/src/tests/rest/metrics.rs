@@ -52,7 +52,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 60] = [
+const SUPER: [&str; 62] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -61,6 +61,8 @@ const SUPER: [&str; 60] = [
     "pingward_clock_offset_seconds",
     "pingward_commit_commands",
     "pingward_commit_seconds",
+    "pingward_config_not_applied",
+    "pingward_config_not_loaded",
     "pingward_consecutive_suspect_rounds",
     "pingward_decisions_limited_total",
     "pingward_diverged_supers",

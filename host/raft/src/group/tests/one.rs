@@ -54,11 +54,12 @@ async fn files_of_another_cluster_or_key_are_refused() {
     let connector = || Arc::new(rig::TestConnector { me: key(0), network: Arc::clone(&network) });
     let mut other = group_options(&setup, connector(), true);
     other.create_cluster.cluster.id = "field".into();
-    assert!(matches!(Group::open(other).await, Err(StartError::OtherCluster { .. })));
+    assert!(matches!(Group::open(other).await, Err(StartError::Identity(store::IdentityError::OtherCluster { .. }))));
     let mut other = group_options(&setup, connector(), true);
     other.key = key(1);
     let error = Group::open(other).await.unwrap_err();
-    assert!(matches!(error, StartError::OtherKey { found, ours } if (found, ours) == (key(0), key(1))), "{error}");
+    let StartError::Identity(store::IdentityError::OtherKey { found, ours }) = error else { panic!("{error}") };
+    assert_eq!((found, ours), (key(0), key(1)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -42,7 +42,7 @@ async fn end(tasks: &Tasks, group: &Group) {
 #[tokio::test]
 async fn a_failed_policy_is_retried_automatically_and_at_once_on_request() {
     let (tasks, group, policies) = start_super(&Disks::memory()).await;
-    policies.apply_file(&config()).await.unwrap();
+    policies.reload_file(&config()).await.unwrap();
     let active = active(&group);
     let failed = |wait| Preparation::Failed { tries: 3, retry_at: Instant::now() + wait };
 
@@ -79,7 +79,7 @@ fn the_wait_between_retries_doubles_up_to_its_limit() {
 async fn an_active_policy_runs_after_a_restart_even_if_a_limit_was_lowered() {
     let disk = Disks::memory();
     let (tasks, group, policies) = start_super(&disk).await;
-    policies.apply_file(&config()).await.unwrap();
+    policies.reload_file(&config()).await.unwrap();
     let active = active(&group);
     end(&tasks, &group).await;
     drop((group, policies));

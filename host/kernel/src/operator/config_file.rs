@@ -1,0 +1,360 @@
+//! The rule by which the supers' config files change policies and settings. See `protocol.md#the-config-file`.
+//!
+//! Each super reports what its file says with [`Operation::ReadFile`]. The history of each key tells an edit from a copy.
+//! An edit is then pending, until a super applies it with an ordinary operation or an operator decides otherwise.
+//!
+//! Invariant: `apply` accepts such an operation only while its edit is pending, so an edit applies at most once.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::limits::REASON_BYTES;
+use crate::checks::CheckMode;
+use crate::points::receipts::content_digest;
+use crate::policies::decide::Slot;
+use crate::{
+    AuthMethod, Digest, Effects, FeatureLevel, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite,
+    SettingChange, Settings, State,
+};
+
+mod history;
+#[cfg(test)]
+mod tests;
+
+use history::{InCluster, KeyHistory};
+
+/// A part of a config file that belongs to the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum FileKey {
+    #[n(0)]
+    Setting(#[n(0)] String),
+    #[n(1)]
+    Policy(#[n(0)] Slot),
+}
+
+impl fmt::Display for FileKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Setting(name) => f.write_str(name),
+            Self::Policy(slot) => write!(f, "[policy.{slot}]"),
+        }
+    }
+}
+
+/// The value of a [`FileKey`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub enum FileValue {
+    /// The file leaves the key out, or the slot is empty.
+    #[default]
+    #[n(0)]
+    Absent,
+    /// In canonical form.
+    #[n(1)]
+    Setting(#[n(0)] String),
+    #[n(2)]
+    Policy(#[n(0)] Digest),
+    /// See [`FileValue::builtin`].
+    #[n(3)]
+    Builtin(#[n(0)] Digest),
+}
+
+impl FileValue {
+    /// A built-in policy, identified by name and config, because its bytes change with each release.
+    pub fn builtin(name: &str, config: &str) -> Self {
+        Self::Builtin(content_digest(&(name, config)))
+    }
+}
+
+/// What one file says about one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FileEntry {
+    /// Only a change of this value is an edit.
+    #[n(0)]
+    pub written: FileValue,
+    /// What the cluster gets if the entry applies: the default of an absent key, and this release's version of a builtin.
+    #[n(1)]
+    pub effective: FileValue,
+}
+
+/// See [`Operation::ReadFile`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FileReading {
+    #[n(0)]
+    pub node: NodeId,
+    /// All keys, except for slots whose component cannot be read.
+    #[n(1)]
+    pub entries: BTreeMap<FileKey, FileEntry>,
+    /// Whether the super has started without data. Its file may then have any age.
+    #[n(2)]
+    pub is_new_super: bool,
+    /// The keys that were edited while the super could not report its file. Only its first reading needs them.
+    #[n(3)]
+    pub unreported: BTreeSet<FileKey>,
+}
+
+impl FileReading {
+    /// A file with these settings and no slots. `configured` has the keys and texts of those that it names.
+    pub fn new(node: NodeId, configured: &[(String, String)]) -> Self {
+        let (mut settings, mut named) = (Settings::default(), BTreeSet::new());
+        for (name, text) in configured {
+            if settings.set_unchecked(name, text).is_ok() {
+                named.insert(Settings::full_name(name));
+            }
+        }
+        let entries = settings.entries().into_iter().map(|(name, text)| {
+            let effective = FileValue::Setting(text);
+            let written = if named.contains(name) { effective.clone() } else { FileValue::Absent };
+            (FileKey::Setting(name.into()), FileEntry { written, effective })
+        });
+        Self { node, entries: entries.collect(), is_new_super: false, unreported: BTreeSet::new() }
+    }
+}
+
+/// What the cluster knows about the config files of its supers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ConfigFiles {
+    /// The supers that have reported their files.
+    #[n(0)]
+    readers: BTreeSet<NodeId>,
+    /// Only keys that some file has named, and the slots that got their default.
+    #[n(1)]
+    keys: BTreeMap<FileKey, KeyHistory>,
+}
+
+/// An edit that has not applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnappliedEdit {
+    pub key: FileKey,
+    pub entry: FileEntry,
+    /// The supers whose files have it.
+    pub supers: Vec<NodeId>,
+    /// `None` if the edit is pending: it applies as soon as the cluster accepts it.
+    pub hold: Option<Hold>,
+}
+
+/// Why an edit is held: it may be an old copy of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hold {
+    /// It returns to an earlier value, and too many other files have another one.
+    OtherFiles,
+    /// It is an earlier value, and a command or another super's file has decided since.
+    LaterDecision,
+    /// It was made before the super could report its file, so its order among the decisions is unknown.
+    UnknownAge,
+}
+
+impl State {
+    /// Whether this super can report its file.
+    pub fn accepts_file_of(&self, node: NodeId) -> bool {
+        self.has_level(FeatureLevel::EIGHT) && self.meta.seats.iter().any(|row| row.holder.node == node)
+    }
+
+    /// Whether a report would change nothing, so that it can stay out of the log.
+    pub fn knows_file(&self, reading: &FileReading) -> bool {
+        self.meta.config_files.as_ref() == Some(&self.files_with(reading))
+    }
+
+    /// The edits of all supers that have not applied, including those of a file that is not reported yet.
+    pub fn unapplied_edits(&self, own: &FileReading) -> Vec<UnappliedEdit> {
+        let files = self.files_with(own);
+        files.keys.iter().flat_map(|(key, history)| history.unapplied(key, &self.in_cluster(key))).collect()
+    }
+
+    /// Whether a pending edit asks for this value.
+    pub fn is_pending_edit(&self, key: &FileKey, value: &FileValue) -> bool {
+        self.file_history(key).is_some_and(|history| history.pending().any(|entry| entry.effective == *value))
+    }
+
+    /// The pending edits of settings. They apply together, because settings can depend on each other.
+    pub fn pending_file_settings(&self) -> Vec<SettingChange> {
+        let histories = self.meta.config_files.iter().flat_map(|files| &files.keys);
+        let change = |(key, history): (&FileKey, &KeyHistory)| match (key, &history.pending().next()?.effective) {
+            (FileKey::Setting(key), FileValue::Setting(value)) => {
+                Some(SettingChange { key: key.clone(), value: value.clone() })
+            }
+            _ => None,
+        };
+        histories.filter_map(change).collect()
+    }
+
+    /// Why proposing the [pending settings](Self::pending_file_settings) would be futile now.
+    pub fn check_file_settings(&self, changes: &[SettingChange]) -> Result<(), Rejection> {
+        self.settings_with(changes)?;
+        self.check_open_request(&Operation::ChangeSettings(changes.into()))
+    }
+
+    /// Whether the cluster has what the entry asks for, or another version of the same builtin.
+    pub fn agrees_with_file(&self, key: &FileKey, entry: &FileEntry) -> bool {
+        self.in_cluster(key).agrees_with(entry)
+    }
+
+    pub(crate) fn read_file(&mut self, reading: &FileReading) -> Result<Reply, Rejection> {
+        if !self.accepts_file_of(reading.node) {
+            return Err(Rejection::UnknownNode);
+        }
+        let mut values = reading.entries.values().flat_map(|entry| [&entry.written, &entry.effective]);
+        if values.any(|value| matches!(value, FileValue::Setting(text) if text.len() > 2 * REASON_BYTES)) {
+            return Err(Rejection::Malformed { what: "the config file: the value of a setting is too long".into() });
+        }
+        self.meta.config_files = Some(self.files_with(reading));
+        Ok(Reply::Done)
+    }
+
+    fn files_with(&self, reading: &FileReading) -> ConfigFiles {
+        let mut files = self.meta.config_files.clone().unwrap_or_default();
+        let is_first = files.readers.insert(reading.node) || reading.is_new_super;
+        for (key, entry) in &reading.entries {
+            // The first reading lacks a slot whose component could not be read.
+            let is_new_slot = matches!(key, FileKey::Policy(_)) && !files.keys.contains_key(key);
+            let is_first = is_first || is_new_slot && self.meta.file_owner == Some(reading.node);
+            let is_unused = entry.written == FileValue::Absent && !is_first && !files.keys.contains_key(key);
+            if is_unused || !self.has_file_key(key) {
+                continue;
+            }
+            let (mut history, cluster) = (files.keys.remove(key).unwrap_or_default(), self.in_cluster(key));
+            if is_first {
+                self.read_first(&mut history, reading, key, entry);
+            } else {
+                history.read(reading.node, entry);
+            }
+            history.resolve(&cluster);
+            if history != KeyHistory::default() {
+                files.keys.insert(key.clone(), history);
+            }
+        }
+        files
+    }
+
+    /// A first reading has edits only if the state knows the file's earlier content. That is so for the super that creates
+    /// the cluster, and for a single super after its upgrade to feature level 8.
+    fn read_first(&self, history: &mut KeyHistory, reading: &FileReading, key: &FileKey, entry: &FileEntry) {
+        let (node, cluster) = (reading.node, self.in_cluster(key));
+        if self.meta.file_owner == Some(node) && !reading.is_new_super {
+            match self.legacy_file_entry(key, entry) {
+                Some(before) => history.start_from(node, &before),
+                None if cluster.is_empty_slot() && entry.effective != FileValue::Absent => history.fill(node, entry),
+                None => {}
+            }
+            return history.read(node, entry);
+        }
+        let is_edited = reading.unreported.contains(key)
+            || !reading.is_new_super && self.is_legacy_edit(node, key, entry, &cluster.value);
+        history.read_first(node, entry, is_edited && !cluster.agrees_with(entry));
+    }
+
+    /// A super of a later release may report settings that not all supers know.
+    fn has_file_key(&self, key: &FileKey) -> bool {
+        let FileKey::Setting(name) = key else { return true };
+        name == Settings::ACCEPT_VERSIONS
+            || Settings::KEYS.iter().any(|known| known.name == name && self.has_level(known.level()))
+    }
+
+    fn file_history(&self, key: &FileKey) -> Option<&KeyHistory> {
+        self.meta.config_files.as_ref()?.keys.get(key)
+    }
+
+    fn file_history_mut(&mut self, key: &FileKey) -> Option<&mut KeyHistory> {
+        self.meta.config_files.as_mut()?.keys.get_mut(key)
+    }
+
+    fn in_cluster(&self, key: &FileKey) -> InCluster {
+        let settings = self.latest_settings();
+        match key {
+            FileKey::Setting(name) => {
+                let value = settings.value(name).map(FileValue::Setting).unwrap_or_default();
+                InCluster { value, as_builtin: None, is_switched_off: false }
+            }
+            FileKey::Policy(slot) => {
+                let target = self.slot(*slot).row.target();
+                InCluster {
+                    value: target.map(FileValue::Policy).unwrap_or_default(),
+                    as_builtin: target.and_then(|policy| self.as_builtin(&policy)),
+                    is_switched_off: *slot == Slot::Check && settings.check_mode() == CheckMode::Off,
+                }
+            }
+        }
+    }
+
+    /// How a file would name this policy if it were built in.
+    pub(crate) fn as_builtin(&self, policy: &Digest) -> Option<FileValue> {
+        self.policies.get(policy).map(|row| FileValue::builtin(&row.description.name, &row.config))
+    }
+
+    /// Refuses an operation of a config file whose edit is no longer pending.
+    pub(crate) fn require_pending_edit(&self, operate: &Operate, fx: &Effects) -> Result<(), Rejection> {
+        // A simulation gets only the operations that the real cluster has accepted.
+        if operate.by != AuthMethod::File || fx.mode == Mode::Simulated {
+            return Ok(());
+        }
+        for (key, value) in decided_keys(&operate.operation) {
+            if self.file_history(&key).is_some() && !self.is_pending_edit(&key, &value) {
+                let what = alloc::format!("the edit of {key}: it has applied, or a later decision has replaced it");
+                return Err(Rejection::Malformed { what });
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the edits that an accepted operation has applied or replaced.
+    pub(crate) fn end_file_edits(&mut self, operate: &Operate) {
+        for (key, _) in decided_keys(&operate.operation) {
+            let cluster = self.in_cluster(&key);
+            let Some(history) = self.file_history_mut(&key) else { continue };
+            if operate.by != AuthMethod::File {
+                history.overrule();
+            }
+            history.resolve(&cluster);
+        }
+    }
+
+    /// Makes an edit pending again, because the cluster has cancelled its activation without an operator.
+    pub(crate) fn reopen_file_edit(&mut self, slot: Slot, cancelled: Option<Digest>) {
+        if let (Some(history), Some(policy)) = (self.file_history_mut(&FileKey::Policy(slot)), cancelled) {
+            history.reopen(&FileValue::Policy(policy));
+        }
+    }
+
+    /// Forgets the file of a super that leaves the group. An edit that only this file has ends.
+    pub(crate) fn forget_file(&mut self, node: NodeId) {
+        let Some(files) = &mut self.meta.config_files else { return };
+        files.readers.remove(&node);
+        files.keys.values_mut().for_each(|history| history.forget(node));
+    }
+
+    /// After a restore, the backup's settings and policies apply, and not those of the file on the restoring machine.
+    pub(crate) fn forget_all_files(&mut self, fx: &mut Effects) {
+        self.meta.file_owner = None;
+        if !self.has_level(FeatureLevel::EIGHT) {
+            return;
+        }
+        let readers = self.meta.config_files.as_ref().map(|files| files.readers.clone());
+        readers.into_iter().flatten().for_each(|node| self.forget_file(node));
+        for slot in Slot::ALL {
+            let row = &mut self.slot_mut(slot).row;
+            if row.file_policy.take().is_some() {
+                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            }
+        }
+    }
+}
+
+/// The keys that an operation decides, each with the value that it names.
+fn decided_keys(operation: &Operation) -> Vec<(FileKey, FileValue)> {
+    if let Operation::ChangeSettings(changes) = operation {
+        let key = |change: &SettingChange| FileKey::Setting(Settings::full_name(&change.key).into());
+        changes.iter().map(|change| (key(change), FileValue::Setting(change.value.clone()))).collect()
+    } else if let Operation::Activate { slot, policy, .. } | Operation::EmergencyActivate { slot, policy, .. } =
+        operation
+    {
+        Vec::from([(FileKey::Policy(*slot), FileValue::Policy(*policy))])
+    } else if let Operation::Rollback(slot) = operation {
+        Vec::from([(FileKey::Policy(*slot), FileValue::Absent)])
+    } else {
+        Vec::new()
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps a super that has lost its data from creating a second cluster.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use kernel::ClusterId;
+use net::files;
+
+/// The file beside a super's key that names its cluster. It survives a data folder that is lost or not mounted.
+pub struct ClusterMarker {
+    file: PathBuf,
+}
+
+impl ClusterMarker {
+    /// Suffix of the key file's name.
+    const SUFFIX: &str = ".cluster";
+
+    pub fn beside(key_file: &Path) -> Self {
+        let mut file = key_file.as_os_str().to_owned();
+        file.push(Self::SUFFIX);
+        Self { file: file.into() }
+    }
+
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        std::fs::read_to_string(&self.file).ok()?.trim().parse().ok()
+    }
+
+    /// Fails if the key already belongs to a cluster, because this super must then not create another one.
+    pub fn check_unused(&self, data_dir: &Path) -> anyhow::Result<()> {
+        let Ok(cluster) = std::fs::read_to_string(&self.file) else { return Ok(()) };
+        let (cluster, file, data_dir) = (cluster.trim(), self.file.display(), data_dir.display());
+        bail!(
+            "this super belongs to the cluster {cluster}, and {data_dir} contains no state: is its disk mounted? If \
+             the state is lost, restore a backup (`pingward cluster restore`), or name the other supers in \
+             cluster.supers and add this one again. To create a new cluster instead, remove {file}"
+        )
+    }
+
+    /// Stores the name of the cluster, unless the file already contains it.
+    pub fn write(&self, cluster: &str) {
+        let line = format!("{cluster}\n");
+        if std::fs::read(&self.file).is_ok_and(|stored| stored == line.as_bytes()) {
+            return;
+        }
+        if let Err(error) = files::replace_file(&self.file, line.as_bytes()) {
+            tracing::info!(file = %self.file.display(), %error, "cannot store the cluster's name beside the key");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_belongs_to_a_cluster_creates_no_second_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let marker = ClusterMarker::beside(&folder.path().join("node.key"));
+        marker.check_unused(folder.path()).unwrap();
+        marker.write("lab#01");
+        marker.write("lab#02");
+        let refusal = marker.check_unused(folder.path()).unwrap_err().to_string();
+        let file = folder.path().join("node.key.cluster");
+        assert!(refusal.contains("lab#02") && refusal.contains(&file.display().to_string()), "{refusal}");
+        std::fs::remove_file(file).unwrap();
+        marker.check_unused(folder.path()).unwrap();
+    }
+}

@@ -1,0 +1,162 @@
+//! Alerts about edits of config files that have not applied. Each edit is in exactly one of them.
+
+use api::view::{Alert, AlertCode};
+use kernel::operator::config_file::{FileKey, FileValue, Hold, UnappliedEdit};
+use kernel::policies::approval::ApprovalError;
+use kernel::{Rejection, State};
+use server::NotLoaded;
+
+use super::config_file::{LoadedFile, command_for};
+use super::{Obstacle, PolicyManager, ProposalResult, Waiting, describe_rejection};
+
+/// An alert describes this many problems, and counts the others.
+const NAMED_PROBLEMS: usize = 8;
+
+/// The edits that have not applied.
+#[derive(Clone, Debug, Default)]
+pub struct FileAlerts {
+    /// Policies that wait for approvers, supers or validators.
+    pub waiting: Vec<Waiting>,
+    /// The other edits in the cluster's state, which all supers know.
+    pub not_applied: Option<Alert>,
+    /// The edits that only this super knows.
+    pub not_loaded: Option<Alert>,
+}
+
+impl FileAlerts {
+    pub fn alerts(&self) -> impl Iterator<Item = Alert> {
+        self.waiting.iter().map(Waiting::alert).chain(self.not_applied.clone()).chain(self.not_loaded.clone())
+    }
+}
+
+/// One part of an alert.
+struct FileProblem {
+    what: String,
+    remedy: String,
+}
+
+impl PolicyManager {
+    /// The edits that have not applied, in the files of all supers.
+    pub fn file_alerts(&self) -> FileAlerts {
+        let file = self.file();
+        let Some(file) = file.as_ref() else { return FileAlerts::default() };
+        let (mut waiting, mut shared, mut local) = (Vec::new(), Vec::new(), load_problems(file));
+        self.inner.group.read(|state| {
+            let node = file.reading.node;
+            for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
+                match waiting_policy(state, file, edit) {
+                    Some(policy) => waiting.push(policy),
+                    None if edit.supers == [node] && !state.accepts_file_of(node) => {
+                        local.push(describe(state, file, edit))
+                    }
+                    None => shared.push(describe(state, file, edit)),
+                }
+            }
+        });
+        FileAlerts {
+            waiting,
+            not_applied: combine(AlertCode::ConfigNotApplied, &shared),
+            not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
+        }
+    }
+}
+
+/// The result of this super's last attempt to apply the edit of a policy.
+fn own_result<'a>(file: &'a LoadedFile, edit: &UnappliedEdit) -> Option<&'a ProposalResult> {
+    let FileKey::Policy(slot) = &edit.key else { return None };
+    file.policies.get(slot).filter(|_| edit.supers.contains(&file.reading.node))?.result.as_ref()
+}
+
+fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Option<Waiting> {
+    let (&FileKey::Policy(slot), &FileValue::Policy(policy), None) = (&edit.key, &edit.entry.effective, edit.hold)
+    else {
+        return None;
+    };
+    match (Obstacle::of(state, slot, policy), own_result(file, edit)) {
+        (Some(obstacle), _) => Some(Waiting { slot, policy, obstacle }),
+        (None, Some(ProposalResult::Waiting(waiting))) => Some(waiting.clone()),
+        (None, _) => None,
+    }
+}
+
+fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProblem {
+    let command = command_for(&edit.key, &edit.entry, &file.policies);
+    let confirm = format!("to apply it, run `{command}`; otherwise write the cluster's value into the file");
+    let (why, remedy) = match (edit.hold, &edit.key) {
+        (Some(Hold::OtherFiles), _) => (
+            "it may be an old copy, because other supers' files have another value".into(),
+            format!("edit and reload their files too, or run `{command}`"),
+        ),
+        (Some(Hold::LaterDecision), _) => ("it may be an old copy, and would undo a later decision".into(), confirm),
+        (Some(Hold::UnknownAge), _) => {
+            ("it was made before all supers were upgraded, or before this one voted".into(), confirm)
+        }
+        (None, FileKey::Setting(_)) => why_settings_wait(state),
+        (None, FileKey::Policy(_)) if edit.entry.effective == FileValue::Absent => {
+            ("a check has no default, so it still runs".into(), format!("put the section back, or run `{command}`"))
+        }
+        (None, FileKey::Policy(_)) => match own_result(file, edit) {
+            Some(ProposalResult::Refused { findings, .. }) => {
+                (format!("the policy is rejected: {}", findings.join("; ")), "correct the file, and reload it".into())
+            }
+            _ => (
+                "the policy is rejected, or is still being staged".into(),
+                "see `pingward status` on a super with that file; start it if it is down".into(),
+            ),
+        },
+    };
+    let name = |node| {
+        let seat = state.meta.seats.iter().find(|row| row.holder.node == node);
+        seat.map_or_else(|| "this super".into(), |row| row.holder.display_name())
+    };
+    let supers = edit.supers.iter().copied().map(name).collect::<Vec<_>>().join(", ");
+    let kind = if edit.entry.written == FileValue::Absent { "deletion" } else { "edit" };
+    FileProblem {
+        what: format!("the {kind} of {} in the config file of {supers} has not applied: {why}", edit.key),
+        remedy,
+    }
+}
+
+/// The cause and its remedy.
+fn why_settings_wait(state: &State) -> (String, String) {
+    let changes = state.pending_file_settings();
+    match state.check_file_settings(&changes) {
+        Err(Rejection::Approval(ApprovalError::Requested { number, signed, needed, missing, .. })) => (
+            format!("request {number} has {signed} of {needed} approvals"),
+            format!("approvers ({}) run `pingward approve {number} --key FILE`", missing.join(", ")),
+        ),
+        Err(reject) if !changes.is_empty() => (describe_rejection(&reject), "correct the file, and reload it".into()),
+        Ok(()) | Err(_) => ("the group has not answered".into(), "start the supers that are down".into()),
+    }
+}
+
+/// Visitors can read alerts, and an error may quote a secret of the file. So only `config check` and the log show it.
+fn load_problems(file: &LoadedFile) -> Vec<FileProblem> {
+    let invalid =
+        |what| FileProblem { what, remedy: "`pingward config check` says why; correct it, and reload".into() };
+    let of_file = file.not_loaded.iter().map(|not_loaded| match not_loaded {
+        NotLoaded::Invalid(keys) => {
+            let keys = if keys.is_empty() { String::new() } else { format!(" (it changes {})", keys.join(", ")) };
+            invalid(format!("this super has not loaded its config file, and would not start with it{keys}"))
+        }
+        NotLoaded::NeedsRestart(keys) => FileProblem {
+            what: format!("the edit of {} in this super's config file needs a restart", keys.join(", ")),
+            remedy: "restart this super".into(),
+        },
+    });
+    let unreadable = file.policies.iter().filter(|(_, policy)| policy.change.is_none());
+    let of_components = unreadable.map(|(slot, _)| {
+        invalid(format!("this super cannot read the component of [policy.{slot}] in its config file"))
+    });
+    of_file.chain(of_components).collect()
+}
+
+fn combine(code: AlertCode, problems: &[FileProblem]) -> Option<Alert> {
+    let named = problems.iter().take(NAMED_PROBLEMS);
+    let (mut whats, mut remedies): (Vec<_>, Vec<_>) = named.map(|it| (it.what.clone(), it.remedy.as_str())).unzip();
+    if problems.len() > NAMED_PROBLEMS {
+        whats.push(format!("and {} more", problems.len() - NAMED_PROBLEMS));
+    }
+    remedies.dedup();
+    (!problems.is_empty()).then(|| code.alert(whats.join("; "), remedies.join("; ")))
+}
