@@ -25,6 +25,7 @@ void about(pw_about *about) {
 }
 
 // Builds the request for one member. Use the seed for anything that the member must not know beforehand.
+// The config is public: for a credential, send `{secret}`, which a super replaces from its `checks.secret_file`.
 pw_request prepare_one(const uint8_t *seed, uint64_t now_ms) {
     (void)seed, (void)now_ms;
     return (pw_request){.method = "GET", .path = path, .reply_bytes = PW_REPLY_BYTES};

@@ -28,6 +28,7 @@ export function about(about) {
 
 /**
  * Builds the request for one member. Use the seed for anything that the member must not know beforehand.
+ * The config is public: for a credential, send `{secret}`, which a super replaces from its `checks.secret_file`.
  * @type {sdk.PrepareOne}
  */
 export function prepareOne(seed, nowMs) {

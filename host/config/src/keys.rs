@@ -159,7 +159,7 @@ keys! {
     "node.data_dir" = "data", ALL, DATA_DIR: PathBuf = types::PATH, field data_dir,
         "folder for the node's data; relative to this file";
     "node.storage" = "disk", ALL, STORAGE: Storage = types::STORAGE, field storage,
-        "`memory` writes nothing to disk; a super then creates a new cluster at each start";
+        "`memory` writes only keys, tokens and the admin socket; a super then creates a new cluster at each start";
     "node.key_file" = "node.key", ALL, KEY_FILE: PathBuf = types::PATH, field key_file,
         "private key of this node, created at the first start with mode 0600; relative to this file";
 
@@ -197,6 +197,9 @@ keys! {
     "checks.allow_ports" = [53, 80, 123, 443, "1024-65535"], SUPER,
         ALLOW_PORTS: Vec<RangeInclusive<u16>> = types::PORTS, in check_filter.ports,
         "ports and ranges that this super may check; a service on another port fails";
+    "checks.secret_file" = "", SUPER, SECRET_FILE: Option<PathBuf> = types::OPTIONAL_PATH, field check_secret_file,
+        "file with the credential that replaces `{secret}` in the requests of the check, relative to this file; empty = \
+         none. Each checked node receives the credential. A reload reads it again";
 
     "records.keep" = "all", RECORD_ROLES, KEEP: bool = types::KEEP, in records.keep,
         "`all` stores sealed records on this node, `none` fetches each one on request";
@@ -242,20 +245,20 @@ keys! {
     "policy.reward.component" = "builtin:reward-flat", SUPER, REWARD_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";
     "policy.reward.config" = { points_per_round = 10 }, SUPER, REWARD_CONFIG: String = types::JSON,
-        "config that the component receives as JSON";
+        "public config that the component receives as JSON";
     "policy.ban.component" = "builtin:ban-strikes", SUPER, BAN_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";
     "policy.ban.config" = { warn = 2, suspend = 3, ban = 5, ban_rounds = 60 }, SUPER, BAN_CONFIG: String = types::JSON,
-        "config that the component receives as JSON";
+        "public config that the component receives as JSON";
     "policy.signing.component" = "builtin:sign-basic", SUPER, SIGNING_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";
     "policy.signing.config" = { max_bytes = 65536 }, SUPER, SIGNING_CONFIG: String = types::JSON,
-        "config that the component receives as JSON";
+        "public config that the component receives as JSON";
     "policy.check.component" = "", SUPER, CHECK_COMPONENT: Option<Component> = component(true),
         "`builtin:check-http`, `builtin:check-tcp`, `builtin:check-ntp`, or a .wasm file relative to this one; empty = \
          none";
     "policy.check.config" = {}, SUPER, CHECK_CONFIG: String = types::JSON,
-        "config that the component receives as JSON";
+        "public config that the component receives as JSON; for a credential, see checks.secret_file";
 
     "notify.webhook" = "", NOTIFYING_ROLES, WEBHOOK: Option<WebhookUrl> = types::WEBHOOK, in notify.webhook,
         "URL that notifications are posted to as JSON, such as the webhook of a chat; empty = none";

@@ -34,6 +34,7 @@ mod public_url;
 mod read;
 mod reload;
 mod role;
+mod secret;
 mod types;
 mod value;
 mod web;
@@ -48,6 +49,7 @@ pub use parts::{Component, PolicySource, RecordsConfig, Storage, TlsFiles};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use public_url::{PUBLIC_URL_BYTES, PublicUrlError, parse_public_url};
 pub use role::Role;
+pub use secret::{SecretFileError, read_secret};
 
 #[cfg(test)]
 mod tests;

@@ -27,6 +27,7 @@ pub(crate) mod finding;
 pub mod pool;
 pub mod report;
 pub mod result;
+pub mod secret;
 pub mod service;
 mod settle;
 pub mod target;

@@ -24,6 +24,7 @@ use futures_util::future::BoxFuture;
 use kernel::checks::exchange::{Reply, Request, Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
+use kernel::checks::secret::Secret;
 use kernel::checks::service::{Endpoint, Host};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
@@ -48,13 +49,14 @@ pub struct Exchange {
     pub address: Option<SocketAddr>,
 }
 
-/// Carries exchanges. Clones share the certificate authorities and the limit on lookups of names.
+/// Carries exchanges. Clones share the certificate authorities, the secret, and the limit on lookups of names.
 #[derive(Clone, Debug, Default)]
 pub struct Prober {
     authorities: Authorities,
     resolver: Resolver,
     /// What `User-Agent` says about the network; empty if there is none.
     network: Arc<Mutex<String>>,
+    secret: Arc<Mutex<Option<Arc<Secret>>>>,
 }
 
 impl Prober {
@@ -71,6 +73,20 @@ impl Prober {
     /// Lets requests over HTTP name the network that checks, and where the owner of a server learns more about it.
     pub fn set_network(&self, id: &str, url: Option<&str>) {
         *self.network.lock() = url.map_or_else(|| format!(" (network {id})"), |url| format!(" (network {id}; +{url})"));
+    }
+
+    /// Sets the secret that later exchanges insert into requests, and hide in their replies.
+    pub fn set_secret(&self, secret: Option<Secret>) {
+        *self.secret.lock() = secret.map(Arc::new);
+    }
+
+    /// Whether an exchange with this request would be void for lack of a secret.
+    pub fn lacks_secret_for(&self, request: &Request) -> bool {
+        self.secret_for(request).is_err()
+    }
+
+    fn secret_for(&self, request: &Request) -> Result<Option<Arc<Secret>>, HostReason> {
+        request.needs_secret().then(|| self.secret.lock().clone().ok_or(HostReason::NoSecret)).transpose()
     }
 
     /// Makes the next exchange over TLS read the authorities again.
@@ -91,6 +107,12 @@ impl Prober {
         timeout: Duration,
     ) -> BoxFuture<'a, Exchange> {
         Box::pin(async move {
+            let secret = match self.secret_for(request) {
+                Ok(secret) => secret,
+                Err(reason) => return Exchange { reply: Err(reason.into()), duration_us: 0, address: None },
+            };
+            let with_secret = secret.as_ref().map(|secret| secret.insert(request));
+            let request = with_secret.as_ref().unwrap_or(request);
             let (began, transport) = (Instant::now(), endpoint.transport(transport));
             let deadline = began + timeout;
             let (addresses, tls) = match self.prepare(transport, endpoint, filter, deadline).await {
@@ -108,7 +130,7 @@ impl Prober {
             };
             let agent = format!("{}{}", http1::AGENT, self.network.lock());
             let plan = Plan { agent, transport, endpoint, request, addresses, tls, deadline, too_late };
-            let (reply, address) = match plan.run().await {
+            let (mut reply, address) = match plan.run().await {
                 Ok((reply, address)) => (Ok(Reply { seed, ..reply }), Some(address)),
                 Err((verdict, address)) => {
                     self.authorities.note_verdict(verdict);
@@ -116,6 +138,9 @@ impl Prober {
                 }
             };
             let duration_us = u32::try_from(dialled.elapsed().as_micros()).unwrap_or(u32::MAX).max(1);
+            if let (Some(secret), Ok(reply)) = (&secret, &mut reply) {
+                secret.hide(reply, request);
+            }
             Exchange { reply, duration_us, address }
         })
     }

@@ -9,6 +9,7 @@ mod driver;
 mod engine;
 pub mod health;
 pub mod metrics;
+pub(crate) mod secret;
 pub mod trial;
 
 use std::net::IpAddr;
@@ -79,8 +80,9 @@ impl Checker {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Takes the network's name, and the allowed networks and ports, from a config. Returns whether the latter changed.
+    /// Takes the secret, the network's name and the filter from a config. Returns whether the filter changed.
     pub fn configure(&self, config: &Config) -> bool {
+        self.load_secret(config);
         self.inner.parts.engine.prober.set_network(&config.cluster_id, config.public_url.as_deref());
         let mut filter = config.check_filter.clone();
         // Behind a router, the public address of this machine is on none of its interfaces.

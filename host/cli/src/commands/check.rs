@@ -14,9 +14,11 @@ use commands::failure::Failure;
 use commands::options::duration::duration_ms;
 use commands::options::output::OutputOptions;
 use commands::text::note;
+use config::{SecretFileError, read_secret};
 use kernel::base::format::hex;
-use kernel::checks::exchange::{self, Seed, Transport};
+use kernel::checks::exchange::{self, Request, Seed, Transport};
 use kernel::checks::result::CheckOutcome;
+use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::decide::{Evaluation, Slot};
 use kernel::{Digest, Settings};
 use net::cluster_time::system_time_ms;
@@ -65,6 +67,9 @@ pub struct Options {
     /// The check's config: JSON, or a file with JSON
     #[arg(long = "policy-config", alias = "config", value_name = "JSON|FILE", default_value = "{}")]
     config: String,
+    /// File with the credential that replaces {secret} in the request, like `checks.secret_file`
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     /// The name for the header Host and for TLS, like `service.name`; the default is the URL's host
     #[arg(long)]
     name: Option<String>,
@@ -80,14 +85,17 @@ pub struct Options {
 
 impl Options {
     pub fn run(self) -> Result<ExitCode, Failure> {
-        let Some(file) = &self.from else { return self.check_one() };
+        let prober = Prober::with_authorities(net::authorities::read_for_checks);
+        let secret = self.secret_file.as_deref().map(read_secret).transpose();
+        prober.set_secret(secret.map_err(|error| Failure::new(error.to_string(), SecretFileError::HINT))?);
+        let Some(file) = &self.from else { return self.check_one(&prober) };
         let file = ListFile::read(file, &self.reading, &ColumnOptions::none())?;
         let (config, timeout) = (read_config(&self.config)?, Duration::from_millis(self.timeout));
-        ListCheck { component: self.component, config, timeout, concurrency: self.concurrency.into() }
+        ListCheck { prober, component: self.component, config, timeout, concurrency: self.concurrency.into() }
             .run(file, self.output)
     }
 
-    fn check_one(self) -> Result<ExitCode, Failure> {
+    fn check_one(self, prober: &Prober) -> Result<ExitCode, Failure> {
         let url = ServiceUrl::parse(self.url.as_deref().unwrap_or_default(), self.name.as_deref().unwrap_or_default())?;
         let component = self.component.unwrap_or_else(|| default_component(url.transport).into());
         let config = with_tls(read_config(&self.config)?, &component, url.transport);
@@ -95,11 +103,7 @@ impl Options {
         url.require_transport(check.description.transport.unwrap_or(url.transport))?;
         let seed = self.seed.map_or_else(random_seed, Ok)?;
 
-        let requests =
-            finish_call("prepare", exchange::prepare(&check.policy, &config, system_time_ms(), &[seed]), seed)?;
-        let request = requests.into_iter().next().unwrap_or_default();
-        let (prober, timeout) =
-            (Prober::with_authorities(net::authorities::read_for_checks), Duration::from_millis(self.timeout));
+        let (request, timeout) = (prepare(&check, &config, seed, prober)?, Duration::from_millis(self.timeout));
         let exchange =
             block_on(async { Ok(prober.exchange(url.transport, &url.endpoint, None, seed, &request, timeout).await) })?;
         let verdict = match &exchange.reply {
@@ -157,6 +161,17 @@ fn admit(component: &Path, config: &str) -> Result<policy::Admitted, Failure> {
         };
         failure.at(component.display().to_string())
     })
+}
+
+/// Lets the check build a request that the prober can send.
+fn prepare(check: &policy::Admitted, config: &str, seed: Seed, prober: &Prober) -> Result<Request, Failure> {
+    let prepared = exchange::prepare(&check.policy, config, system_time_ms(), &[seed]);
+    let request = finish_call("prepare", prepared, seed)?.pop().unwrap_or_default();
+    if prober.lacks_secret_for(&request) {
+        let message = format!("the check's request contains {PLACEHOLDER}");
+        return Err(Failure::usage(message, "name the file with the credential in --secret-file"));
+    }
+    Ok(request)
 }
 
 /// Shows the log of a call, and returns its result.

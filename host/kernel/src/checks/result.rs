@@ -203,6 +203,7 @@ host_reasons! {
     2109 Replaced Unknown "replaced" "the check component was replaced during the round";
     2120 Inconclusive Unknown "inconclusive" "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
     2121 TimeJumped Unknown "time_jumped" "the service passes by the time without an unconfirmed jump of the supers' clocks";
+    2122 NoSecret Unknown "no_secret" "the check needs a secret, and the super has no readable `checks.secret_file`";
 }
 
 impl HostReason {

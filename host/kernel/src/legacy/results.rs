@@ -29,6 +29,9 @@ impl Verdict {
     /// component's, and merge differently.
     pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
         use HostReason::*;
+        if self.reason == NoSecret.code() && level < FeatureLevel::EIGHT {
+            return NotPrepared.into();
+        }
         let Some(reason) = HostReason::from_code(self.reason).filter(|_| level < FeatureLevel::SIX) else {
             return self;
         };
@@ -119,6 +122,13 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_secret_is_reported_from_level_8_on() {
+        let verdict = Verdict::from(HostReason::NoSecret);
+        assert_eq!(verdict.at_level(FeatureLevel::EIGHT), verdict);
+        assert_eq!(verdict.at_level(FeatureLevel::SEVEN), HostReason::NotPrepared.into());
+    }
 
     #[test]
     fn reasons_of_level_6_are_not_reported_below_it() {

@@ -109,7 +109,7 @@ fn checks_off(listed: usize, has_component: bool) -> Alert {
     let first = if has_component {
         ""
     } else {
-        "stage a check with `pingward policy stage check builtin:check-http`, activate it, and "
+        "choose a check, as with `pingward policy stage check builtin:check-http --activate`, and "
     };
     AlertCode::CheckMissing.alert(
         format!("checks.mode is off, so nothing checks the {} from lists", pluralize(&listed, "node", "nodes")),
@@ -121,7 +121,7 @@ fn no_component(mode: CheckMode) -> Alert {
     let effect = if mode == CheckMode::Enforce { "no node counts as up" } else { "nothing is checked" };
     AlertCode::CheckMissing.alert(
         format!("checks.mode is {mode}, but the slot `check` has no component, so {effect}"),
-        "stage one with `pingward policy stage check builtin:check-http` and activate it, or run `pingward cluster set \
+        "choose one, as with `pingward policy stage check builtin:check-http --activate`, or run `pingward cluster set \
          checks.mode off`",
     )
 }
@@ -134,7 +134,9 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
     };
     let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(has_cause).collect();
     let all = columns.results().count();
-    let verdict = commonest(&void).filter(|_| void.len() * VOID_DIVISOR >= all)?;
+    // Without its secret a super checks nobody, even if few members have a service.
+    let no_secret = void.iter().copied().find(|verdict| verdict.reason == HostReason::NoSecret.code());
+    let verdict = no_secret.or_else(|| commonest(&void).filter(|_| void.len() * VOID_DIVISOR >= all))?;
     let name = super_name(state, seat);
     let cures = [
         (
@@ -153,6 +155,10 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
         (HostReason::Inconclusive, "check the load of that super's uplink, and its clock"),
         (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
         (HostReason::NoAuthorities, "install `ca-certificates` on that super, or restart it with SSL_CERT_FILE"),
+        (
+            HostReason::NoSecret,
+            "set `checks.secret_file` on that super, and reload it; `pingward doctor` there tests the file",
+        ),
     ];
     let cure = match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
         Some((_, cure)) => cure,
@@ -199,7 +205,7 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
         "the nodes connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
          pass. Owners can serve at both, or set `follower.connect_from`. If they serve at both, check that super's firewall"
     } else {
-        "check that super's clock, firewall and `checks.allow_ports`; `pingward check URL` there tries a service"
+        "check that super's clock, firewall, `checks.allow_ports` and `checks.secret_file`; `pingward check URL` there tries a service"
     };
     Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
 }

@@ -108,3 +108,8 @@ fn fuzz_json_of_policies() {
     let sample = r#"{"a":[1,-2,true,null,{"b":"\u00f6\ud83d\ude00\n"}],"c":18446744073709551615}"#;
     texts([sample], |text| pingward_sdk::Config::parse(text).is_ok());
 }
+
+#[test]
+fn fuzz_secrets_of_checks() {
+    texts(["a+b/c=\r\n", " user:\"pass\\word\" "], |text| kernel::checks::secret::Secret::parse(text).is_ok());
+}

@@ -17,18 +17,18 @@ use kernel::checks::exchange::{self, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Endpoint;
-use net::cluster_time::system_time_ms;
 use probe::Prober;
 use serde_json::{Value, json};
 
 use super::report::{redirect_target, result_json};
 use super::url::{default_component, own_transport};
-use super::{admit, finish_call, random_seed};
+use super::{admit, prepare, random_seed};
 use crate::list_file::{ListFile, SkippedLines};
 use crate::progress_bar::ProgressBar;
 
 /// How to check the services of a list.
 pub struct ListCheck {
+    pub prober: Prober,
     /// `None` = the builtin check for each URL's scheme.
     pub component: Option<PathBuf>,
     pub config: String,
@@ -101,10 +101,8 @@ impl ListCheck {
     }
 
     async fn check_all(&self, targets: Vec<Target<'_>>) -> Result<Vec<Row>, Failure> {
-        let prober = Prober::with_authorities(net::authorities::read_for_checks);
         let (mut bar, mut rows) = (ProgressBar::counting("URLs", targets.len() as u64), Vec::new());
-        let mut results =
-            stream::iter(targets).map(|target| self.check_one(&prober, target)).buffer_unordered(self.concurrency);
+        let mut results = stream::iter(targets).map(|target| self.check_one(target)).buffer_unordered(self.concurrency);
         while let Some(row) = results.try_next().await? {
             rows.push(row);
             bar.show(rows.len() as u64);
@@ -112,12 +110,11 @@ impl ListCheck {
         Ok(rows)
     }
 
-    async fn check_one(&self, prober: &Prober, target: Target<'_>) -> Result<Row, Failure> {
+    async fn check_one(&self, target: Target<'_>) -> Result<Row, Failure> {
         let Target { line, endpoint, transport, check } = target;
         let seed = random_seed()?;
-        let prepared = exchange::prepare(&check.policy, &self.config, system_time_ms(), &[seed]);
-        let request = finish_call("prepare", prepared, seed)?.into_iter().next().unwrap_or_default();
-        let exchange = prober.exchange(transport, &endpoint, None, seed, &request, self.timeout).await;
+        let request = prepare(check, &self.config, seed, &self.prober)?;
+        let exchange = self.prober.exchange(transport, &endpoint, None, seed, &request, self.timeout).await;
         let verdict = match &exchange.reply {
             // As on a super, a reply that makes the check fail costs only its own result.
             Ok(reply) => {

@@ -169,6 +169,7 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         | HostReason::NotPrepared
         | HostReason::WrongClock
         | HostReason::NoAuthorities
+        | HostReason::NoSecret
         | HostReason::Inconclusive
         | HostReason::TimeJumped
         | HostReason::Replaced => "this is the super's trouble and causes no strike; tell the operator if it lasts",

@@ -1,0 +1,201 @@
+//! The credential that a super adds to the requests of a check.
+//!
+//! Invariant: only the service sees the secret. A component writes [`PLACEHOLDER`] into its request, and reads it again
+//! where the reply repeats the secret. So the component's verdicts, faults and log cannot quote the secret.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::exchange::{Reply, Request};
+
+/// Stands for the secret in the path, the values of headers, and the body.
+pub const PLACEHOLDER: &str = "{secret}";
+/// A shorter text would occur in replies by chance, and hiding it would falsify them.
+const MIN_BYTES: usize = 4;
+const MAX_BYTES: usize = 4 << 10;
+
+/// One line of printable ASCII. It has no encoding and no `Display`, and `Debug` hides it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret {
+    text: String,
+    percent_encoded: String,
+    /// The spellings in which a service may repeat it, the longest first.
+    echoes: Vec<String>,
+}
+
+/// Why a text is no secret. No message quotes the text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SecretError {
+    Empty,
+    SeveralLines,
+    NotPrintable,
+    Length,
+}
+
+impl fmt::Display for SecretError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Empty => f.write_str("the file is empty"),
+            Self::SeveralLines => f.write_str("the file has several lines, but must contain only the secret"),
+            Self::NotPrintable => f.write_str("the secret has a character that is not printable ASCII"),
+            Self::Length => write!(f, "the secret must have {MIN_BYTES} to {MAX_BYTES} characters"),
+        }
+    }
+}
+
+impl core::error::Error for SecretError {}
+
+impl Secret {
+    /// Reads the text of a file. Spaces and line ends around the secret are ignored.
+    pub fn parse(file: &str) -> Result<Self, SecretError> {
+        let text = file.trim();
+        if text.is_empty() {
+            return Err(SecretError::Empty);
+        }
+        if text.contains(['\r', '\n']) {
+            return Err(SecretError::SeveralLines);
+        }
+        if !(MIN_BYTES..=MAX_BYTES).contains(&text.len()) {
+            return Err(SecretError::Length);
+        }
+        if !crate::members::is_printable(text, MAX_BYTES) {
+            return Err(SecretError::NotPrintable);
+        }
+        let percent_encoded = percent_encode(text);
+        let json = text.replace('\\', "\\\\").replace('"', "\\\"");
+        let mut echoes = Vec::from([percent_encoded.clone(), json.replace('/', "\\/"), json, text.into()]);
+        echoes.dedup();
+        Ok(Self { text: text.into(), percent_encoded, echoes })
+    }
+
+    /// The request as it is sent.
+    pub fn insert(&self, request: &Request) -> Request {
+        let mut sent = request.clone();
+        sent.path = request.path.replace(PLACEHOLDER, &self.percent_encoded);
+        for (_, value) in &mut sent.headers {
+            *value = value.replace(PLACEHOLDER, &self.text);
+        }
+        sent.body = replace(&request.body, &[PLACEHOLDER], &self.text);
+        sent
+    }
+
+    /// Puts the placeholder wherever the reply to `request` repeats the secret.
+    pub fn hide(&self, reply: &mut Reply, request: &Request) {
+        for (_, value) in &mut reply.headers {
+            *value = String::from_utf8_lossy(&replace(value.as_bytes(), &self.echoes, PLACEHOLDER)).into();
+        }
+        reply.body = replace(&reply.body, &self.echoes, PLACEHOLDER);
+        if reply.truncated
+            && let Some(bytes) = self.cut_echo_bytes(&reply.body)
+        {
+            reply.body.truncate(reply.body.len() - bytes);
+            reply.body.extend_from_slice(PLACEHOLDER.as_bytes());
+        }
+        // The placeholder can be longer than what it replaces.
+        if reply.body.len() > request.reply_bytes as usize {
+            reply.body.truncate(request.reply_bytes as usize);
+            reply.truncated = true;
+        }
+    }
+
+    /// The length of the secret's beginning with which a body ends.
+    fn cut_echo_bytes(&self, body: &[u8]) -> Option<usize> {
+        let beginnings = self.echoes.iter().flat_map(|echo| (MIN_BYTES..echo.len()).filter_map(|end| echo.get(..end)));
+        beginnings.filter(|beginning| body.ends_with(beginning.as_bytes())).map(str::len).max()
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(PLACEHOLDER)
+    }
+}
+
+impl Request {
+    /// Whether the request contains the placeholder.
+    pub fn needs_secret(&self) -> bool {
+        self.path.contains(PLACEHOLDER)
+            || self.headers.iter().any(|(_, value)| value.contains(PLACEHOLDER))
+            || self.body.windows(PLACEHOLDER.len()).any(|bytes| bytes == PLACEHOLDER.as_bytes())
+    }
+}
+
+fn percent_encode(text: &str) -> String {
+    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    text.bytes()
+        .map(|byte| if is_unreserved(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
+        .collect()
+}
+
+/// Replaces all `patterns` in one pass, so that no replacement is replaced again. No pattern may be empty.
+fn replace(mut bytes: &[u8], patterns: &[impl AsRef<[u8]>], with: &str) -> Vec<u8> {
+    let mut replaced = Vec::with_capacity(bytes.len());
+    while let Some((first, rest)) = bytes.split_first() {
+        let mut candidates = patterns.iter().map(AsRef::as_ref).filter(|pattern| pattern.first() == Some(first));
+        if let Some(after) = candidates.find_map(|pattern| bytes.strip_prefix(pattern)) {
+            replaced.extend_from_slice(with.as_bytes());
+            bytes = after;
+        } else {
+            replaced.push(*first);
+            bytes = rest;
+        }
+    }
+    replaced
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(path: &str, header: &str, body: &[u8]) -> Request {
+        let headers = Vec::from([("authorization".into(), header.into())]);
+        Request { path: path.into(), headers, body: body.into(), reply_bytes: 20, ..Request::default() }
+    }
+
+    #[test]
+    fn the_secret_goes_into_the_path_the_headers_and_the_body() {
+        let secret = Secret::parse(" a+b/c=\r\n\r\n").unwrap();
+        for (written, sent) in [
+            (request("/?key={secret}", "", b""), request("/?key=a%2Bb%2Fc%3D", "", b"")),
+            (request("/", "Bearer {secret}", b""), request("/", "Bearer a+b/c=", b"")),
+            (request("/", "", b"\xff{secret}{secret}"), request("/", "", b"\xffa+b/c=a+b/c=")),
+        ] {
+            assert!(written.needs_secret() && !sent.needs_secret());
+            assert_eq!(secret.insert(&written), sent);
+        }
+        assert_eq!(format!("{secret:?}"), PLACEHOLDER);
+    }
+
+    #[test]
+    fn an_echo_is_hidden_also_if_it_is_escaped_or_cut_off() {
+        for (body, truncated, expected) in [
+            ("bad a+b/c=!", false, "bad {secret}!"),
+            ("?a%2Bb%2Fc%3D", false, "?{secret}"),
+            (r#""a+b\/c=""#, false, r#""{secret}""#),
+            ("bad a+b/c", true, "bad {secret}"),
+            ("a sum: a+b", true, "a sum: a+b"),
+            ("a+b/c=a+b/c=a+b/c=", false, "{secret}{secret}{sec"),
+        ] {
+            let headers = Vec::from([("location".into(), "/login?a%2Bb%2Fc%3D".into())]);
+            let mut reply = Reply { headers, body: body.into(), truncated, ..Reply::default() };
+            Secret::parse("a+b/c=").unwrap().hide(&mut reply, &request("/", "", b""));
+            assert_eq!(String::from_utf8_lossy(&reply.body), expected);
+            assert_eq!(reply.headers[0].1, "/login?{secret}");
+        }
+    }
+
+    #[test]
+    fn a_file_with_anything_but_one_secret_is_refused() {
+        for (file, error) in [
+            (" \n", SecretError::Empty),
+            ("first\r\nsecond", SecretError::SeveralLines),
+            ("“token”", SecretError::NotPrintable),
+            ("abc", SecretError::Length),
+            (&"a".repeat(MAX_BYTES + 1), SecretError::Length),
+        ] {
+            assert_eq!(Secret::parse(file), Err(error));
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Loads this super's secret for checks, and examines how a new check uses it.
+
+use config::{Config, SecretFileError, read_secret};
+use kernel::checks::exchange::{self, Request, Seed};
+use kernel::checks::secret::PLACEHOLDER;
+use net::cluster_time::system_time_ms;
+use policy::PreparedPolicy;
+
+use super::Checker;
+
+/// The endings of the names of headers that usually carry a credential.
+const CREDENTIAL_HEADERS: [&str; 7] = ["authorization", "auth", "cookie", "key", "password", "secret", "token"];
+
+impl Checker {
+    /// An unreadable file also ends the use of the earlier secret, because the services may no longer accept it.
+    pub(super) fn load_secret(&self, config: &Config) {
+        let secret = config.check_secret_file.as_deref().map(read_secret).transpose().unwrap_or_else(|error| {
+            tracing::error!(%error, hint = SecretFileError::HINT, "checks that need the secret do not count");
+            None
+        });
+        self.inner.parts.engine.prober.set_secret(secret);
+    }
+
+    /// What an operator who stages this check should know about its credential.
+    pub async fn secret_warnings(&self, check: PreparedPolicy, config: &str) -> Vec<String> {
+        let Some(request) = sample_request(check, config).await else { return Vec::new() };
+        let mut warnings = Vec::new();
+        if self.inner.parts.engine.prober.lacks_secret_for(&request) {
+            warnings.push(format!(
+                "the check uses {PLACEHOLDER}, but this super has no secret, so its checks would not count; set \
+                 `checks.secret_file` to a readable file on each super, and reload them"
+            ));
+        }
+        let is_credential = |name: &str| CREDENTIAL_HEADERS.iter().any(|end| name.to_ascii_lowercase().ends_with(end));
+        if let Some((name, _)) = request.headers.iter().find(|(name, _)| is_credential(name))
+            && !request.needs_secret()
+        {
+            warnings.push(format!(
+                "the header `{name}` may contain a credential, and a policy is public; if so, revoke the credential, write \
+                 {PLACEHOLDER} in its place, and put a new one into each super's `checks.secret_file`"
+            ));
+        }
+        warnings
+    }
+}
+
+/// Whether a sample request of the check has the placeholder.
+pub(crate) async fn needs_secret(check: PreparedPolicy, config: &str) -> bool {
+    sample_request(check, config).await.is_some_and(|request| request.needs_secret())
+}
+
+async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
+    let config = config.to_owned();
+    let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]).result;
+    tokio::task::spawn_blocking(prepare).await.ok()?.ok()?.pop()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kernel::policies::decide::Slot;
+    use kernel::{AuthMethod, FeatureLevel, Settings, testing};
+    use net::keys::NodeKey;
+    use net::tasks::Tasks;
+
+    use crate::group::{self, Disks};
+    use crate::policy_manager::PolicyManager;
+
+    #[tokio::test]
+    async fn a_check_with_a_secret_needs_level_8() {
+        let (tasks, disks, node) = (Tasks::new(), Disks::memory(), NodeKey::from_seed(&[1; 32]).id());
+        let (store, creation) =
+            (Arc::new(disks.open(1 << 20).unwrap()), testing::creation(node, Settings::default(), 0));
+        let (group, _) = group::open_single(&disks, store, creation, Arc::default(), &tasks).await.unwrap();
+        let policies = PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap());
+        let component = config::builtin::find("check-tcp").unwrap().component;
+        let stage = |config| policies.stage_candidate(Slot::Check, component.into(), config, AuthMethod::Socket, None);
+        for (level, is_accepted) in [(FeatureLevel::SEVEN, false), (FeatureLevel::EIGHT, true)] {
+            group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
+            stage(r#"{"send":"PING"}"#).await.unwrap().unwrap();
+            assert_eq!(stage(r#"{"send":"AUTH {secret}"}"#).await.is_ok(), is_accepted);
+        }
+        tasks.kill();
+    }
+}
