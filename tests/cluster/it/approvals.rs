@@ -35,11 +35,14 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
     run(&format!("policy approve ban {STRICT} --key alice.key --api {api}"));
     let list = run(&format!("policy list --api {api}"));
     assert!(list.contains("1 of 2 approvals, by alice; missing: bob, carol"), "{list}");
-    let error = refused(&format!("policy activate {digest} --emergency"));
-    assert!(error.contains(&format!("`pingward policy approve ban {digest} --key FILE`")), "{error}");
+    let swap = format!("policy stage ban {STRICT} --activate");
+    for error in [refused(&format!("policy activate {digest} --emergency")), refused(&swap)] {
+        assert!(error.contains(&format!("`pingward policy approve ban {digest} --key FILE`")), "{error}");
+    }
 
     run(&format!("policy approve ban {digest} --key carol.key --sign-only approval.json --api {api}"));
     run(&format!("submit approval.json --api {api}"));
+    assert!(run(&swap).contains(&format!("{digest} decides the ban slot")));
     assert!(run(&format!("policy activate {digest}")).ends_with("approved by alice, carol\n"));
     until_event(api, "the approved policy to be active", || (active() == digest).then_some(()));
 

@@ -242,7 +242,7 @@ fn check_output(line: &str, printed: &str) {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage ban --policy-config") => {
-            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super\n"]
+            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super\n", "decides the ban slot from round"]
         }
         _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super\n"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],

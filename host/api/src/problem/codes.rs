@@ -219,7 +219,7 @@ codes! {
         "submit the records again; report it if the error persists";
     NoPolicy "no_policy" 503 "no signing policy is active",
         "the slot `signing` is empty, so no record can be judged",
-        "an operator stages and activates a policy: `pingward policy stage signing FILE`";
+        "an operator stages and activates a policy: `pingward policy stage signing FILE --activate`";
     NoValidators "no_validators" 503 "there are no validators",
         "records need validators to sign them", "an operator adds them: `pingward validators add KEY@HOST:PORT`";
     RecordsFull "records_full" 503 "the cluster has no capacity for more records",

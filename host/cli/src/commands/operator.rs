@@ -1,6 +1,7 @@
 //! Commands for the operator of a cluster. Changes need the admin socket or a token, and are stored in the
 //! change log with their reason.
 
+mod activate;
 mod approvals;
 pub mod approve;
 mod approvers;
@@ -11,12 +12,14 @@ mod change;
 pub mod cluster;
 pub mod compensate;
 mod confirm_restore;
+mod find_policy;
 pub mod keys;
 pub mod operators;
 mod page;
 pub mod payout;
 pub mod policy;
 pub mod profile;
+mod readiness;
 pub mod set;
 mod settings;
 mod shadow;

@@ -73,5 +73,7 @@ fn builtin_text(builtin: &Builtin) -> String {
             text.push_str(&format!("  example: {example}\n"));
         }
     }
-    text
+    let (slot, name) = (builtin.slot, builtin.name);
+    text + "\nTo use it with a config, which is public:\n"
+        + &format!("  pingward policy stage {slot} builtin:{name} --policy-config JSON --activate\n")
 }

@@ -17,7 +17,7 @@ use http::Method;
 use kernel::{Digest, IdPrefix};
 use serde_json::Value;
 
-use super::stage::find_policy;
+use super::find_policy::find_policy;
 use super::units::{interval_ms, rounds_for, settled_round};
 
 /// Number of nodes that a cure names.
@@ -162,7 +162,7 @@ pub struct BanLift {
     /// The node's key, at least 8 digits of it, or its name
     #[arg(required_unless_present = "policy", conflicts_with = "policy")]
     node: Option<String>,
-    /// Lift the decisions of this policy: its digest, at least 8 digits of it, or its name
+    /// Lift the decisions of this policy: its digest, at least 8 digits of it, or a name, which means the one staged last
     #[arg(long, value_name = "DIGEST", requires = "since")]
     policy: Option<String>,
     /// Lift decisions from this round on, or those of the last minutes, hours or days, such as 2h

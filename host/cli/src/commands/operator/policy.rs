@@ -18,11 +18,12 @@ use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 use supernode::policy_manager::describe_memory_reset;
 
+use super::activate::Activate;
 use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use super::approvers::Approvers;
 use super::change::diff_lines;
 use super::shadow::ShadowPolicy;
-use super::stage::{Activate, Stage, Status, policies_of_slot};
+use super::stage::{Stage, Status, policies_of_slot};
 use crate::commands::author::backtest::Backtest;
 use crate::commands::author::bench::Bench;
 use crate::commands::author::build::Build;

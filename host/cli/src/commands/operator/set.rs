@@ -57,7 +57,8 @@ impl Set {
             None => assignment(&self.key).map_err(|hint| Failure::usage(format!("{} has no value", self.key), hint))?,
         };
         if let Some((slot, _)) = key.strip_prefix("policy.").and_then(|rest| rest.split_once('.')) {
-            let hint = format!("run `pingward policy stage {slot} --policy-config JSON`, and activate the result");
+            let hint =
+                format!("run `pingward policy stage {slot} --policy-config JSON --activate`; that config is public");
             return Err(Failure::usage(format!("{key} is part of a policy, which is staged and not set"), hint));
         }
         if schema().iter().any(|known| known.name == key && known.scope == Scope::Node) {

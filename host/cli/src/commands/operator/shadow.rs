@@ -11,7 +11,8 @@ use http::Method;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 
-use super::stage::{find_policy, memory_text};
+use super::activate::memory_text;
+use super::find_policy::find_policy;
 
 /// Run a staged policy beside the active one, without effect, and compare their decisions
 ///
@@ -23,7 +24,7 @@ use super::stage::{find_policy, memory_text};
   pingward policy shadow ban
   pingward policy shadow ban --end")]
 pub struct ShadowPolicy {
-    /// A staged policy's digest, at least 8 digits of it, or its name; or a slot
+    /// A staged policy's digest, at least 8 digits of it, or a name, which means the one staged last; or a slot
     #[arg(value_name = "DIGEST|SLOT")]
     what: String,
     /// End the slot's shadow

@@ -1,7 +1,17 @@
-use api::view::RemovedView;
+use api::view::{RemovedView, ReplicaView};
 
 use super::*;
 use crate::commands::operator::approvals::tests::approvals;
+
+#[derive(clap::Parser)]
+struct Line {
+    #[command(flatten)]
+    stage: Stage,
+}
+
+fn whole_text(answer: &StagedView) -> String {
+    staged_text(answer) + &next_steps(answer, "")
+}
 
 fn node(key: &str, name: Option<&str>, state: &'static str, why: Option<&str>) -> ReplicaView {
     ReplicaView { node: key.into(), name: name.map(Into::into), state: state.into(), why: why.map(Into::into) }
@@ -36,25 +46,6 @@ fn the_status_has_a_row_for_each_super_and_policy() {
 }
 
 #[test]
-fn a_policy_is_found_by_eight_digits_or_by_the_name_of_a_staged_one() {
-    let mut policies = policies();
-    let staged = Ok((Slot::Ban, "sha256:bbbbbbbb22".to_string()));
-    assert_eq!(single_match(&policies, "BBBBBBBB"), staged);
-    assert_eq!(single_match(&policies, "strict"), staged);
-    assert_eq!(single_match(&policies, "sha256:aaaaaaaa").unwrap().1, "sha256:aaaaaaaa11");
-    for nothing in ["bbbb", "lenient", ""] {
-        assert!(
-            single_match(&policies, nothing).unwrap_err().message.starts_with("no policy has the digest"),
-            "{nothing}"
-        );
-    }
-    let config = serde_json::json!({ "ban": 9 });
-    policies.slots.ban.staged.push(PolicyView { config, ..policy("sha256:cccccccc33", "staged") });
-    let two = single_match(&policies, "strict").unwrap_err();
-    assert!(two.message.contains("bbbbbbbb22") && two.message.contains(r#"cccccccc33  {"ban":9}"#), "{two}");
-}
-
-#[test]
 fn the_status_of_a_signing_policy_includes_validators() {
     let mut answer = PoliciesView::default();
     answer.slots.signing.active = Some(PolicyView {
@@ -75,7 +66,7 @@ fn the_status_of_a_signing_policy_includes_validators() {
 #[test]
 fn a_staged_check_has_neither_memory_nor_a_shadow() {
     let mentions = |slot: &'static str| {
-        let text = staged_text(&StagedView { slot: slot.into(), ..StagedView::default() }, "");
+        let text = whole_text(&StagedView { slot: slot.into(), ..StagedView::default() });
         ["memory", "shadow", "activate"].map(|word| text.contains(word))
     };
     assert_eq!((mentions("ban"), mentions("check")), ([true; 3], [false, false, true]));
@@ -84,25 +75,22 @@ fn a_staged_check_has_neither_memory_nor_a_shadow() {
 #[test]
 fn staging_shows_which_candidate_was_removed() {
     let mut answer = StagedView { slot: "ban".into(), ..StagedView::default() };
-    assert!(!staged_text(&answer, "").contains("removed"));
+    assert!(!staged_text(&answer).contains("removed"));
     answer.removed = Some(RemovedView { digest: "sha256:bbbbbbbb22".into(), name: Some("mild".into()) });
-    let text = staged_text(&answer, "");
+    let text = staged_text(&answer);
     assert!(text.contains("removed: mild (sha256:bbbbbbbb22), the oldest candidate; a slot has at most 4\n"), "{text}");
 }
 
 #[test]
 fn staging_shows_the_warnings_of_the_trial() {
     let answer = StagedView { slot: "ban".into(), warnings: vec!["it fails".into()], ..StagedView::default() };
-    assert!(staged_text(&answer, "").contains("\nwarning: it fails\n"));
+    assert!(staged_text(&answer).contains("\nwarning: it fails\n"));
 }
 
 #[test]
 fn staging_names_the_approvers_and_their_command() {
     let text = |approvals| {
-        staged_text(
-            &StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() },
-            "",
-        )
+        whole_text(&StagedView { slot: "ban".into(), digest: "sha256:bb".into(), approvals, ..StagedView::default() })
     };
     let command = "approvers run: pingward policy approve ban sha256:bb --key FILE\n";
     assert!(text(approvals(1)).contains("by alice; missing: bob, carol\n") && text(approvals(1)).contains(command));
@@ -112,11 +100,6 @@ fn staging_names_the_approvers_and_their_command() {
 
 #[test]
 fn the_option_config_is_a_supers_file_unless_it_is_json() {
-    #[derive(clap::Parser)]
-    struct Line {
-        #[command(flatten)]
-        stage: Stage,
-    }
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
         std::fs::write(folder.path().join(name), text).unwrap();
@@ -134,4 +117,15 @@ fn the_option_config_is_a_supers_file_unless_it_is_json() {
     assert_eq!(take(&["--config", r#"{"ban":5}"#]), (config, None));
     assert_eq!(take(&["--config", "a.toml"]), (None, node));
     assert_eq!(take(&["--config", &toml]), (None, Some(toml.clone())));
+}
+
+#[test]
+fn the_options_of_an_activation_need_activate() {
+    let accepts =
+        |options: &str| <Line as clap::Parser>::try_parse_from(format!("stage ban {options}").split(' ')).is_ok();
+    for option in ["--in 7d", "--round 9", "--emergency", "--reason tuning"] {
+        assert!(accepts(&format!("--activate {option}")), "{option}");
+        assert!(!accepts(option) && !accepts(&format!("--dry-run {option}")), "{option}");
+    }
+    assert!(accepts("--activate") && accepts("--dry-run") && !accepts("--activate --dry-run"));
 }

@@ -1,0 +1,71 @@
+//! An operator swaps policies with one command, or by their name.
+
+use cluster::kit::{Site, get, run, start_group, start_super, until, wait_for_round};
+use serde_json::Value;
+
+fn stage(site: &Site, ban: u32, options: &[&str]) -> Value {
+    let config = format!(r#"{{"ban":{ban}}}"#);
+    let command = ["policy", "stage", "ban", "--policy-config", &config, "--json"];
+    serde_json::from_str(&site.run_ok(&[&command, options].concat())).unwrap()
+}
+
+fn slot(site: &Site) -> Value {
+    get(&site.api, "/v1/policies")["slots"]["ban"].take()
+}
+
+fn wait_until_active(site: &Site, ban: u32) {
+    let is_final = |slot: &Value| slot["active"]["config"]["ban"] == ban && slot["scheduled"].is_null();
+    until(&format!("ban = {ban} to be active"), || Some(slot(site)).filter(is_final));
+}
+
+#[test]
+fn one_command_activates_what_it_staged_and_can_be_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    let answer = stage(&site, 40, &["--activate"]);
+    wait_until_active(&site, 40);
+    assert!(answer["round"].is_u64() && answer["digest"] == slot(&site)["active"]["digest"], "{answer}");
+
+    let before = slot(&site);
+    assert_eq!(stage(&site, 40, &["--activate"]).get("round"), Some(&Value::Null));
+    assert_eq!(slot(&site), before);
+
+    stage(&site, 30, &["--activate", "--round", "90000", "--reason", "as announced"]);
+    assert_eq!(slot(&site)["scheduled"]["round"], 90_000);
+    assert!(site.run_ok(&["changes"]).contains("as announced"));
+    stage(&site, 40, &["--activate"]);
+    wait_until_active(&site, 40);
+}
+
+#[test]
+fn a_name_means_the_policy_that_was_staged_last() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) = start_super(folder.path(), "[policy.ban]\nconfig = { ban = 9 }\n");
+    wait_for_round(&site.api, 1);
+    let means = |command, policy: &Value| {
+        let printed = site.run_ok(&["policy", command, "ban-strikes"]);
+        assert!(printed.starts_with(policy["digest"].as_str().unwrap()), "{printed}");
+    };
+    means("activate", &slot(&site)["active"]);
+    for ban in [40, 30, 40] {
+        means("activate", &stage(&site, ban, &[]));
+        wait_until_active(&site, ban);
+    }
+    let [.., last] = [20, 21, 20].map(|ban| stage(&site, ban, &[]));
+    means("shadow", &last);
+}
+
+#[test]
+fn a_super_that_is_down_does_not_prevent_a_swap() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([site, ..], mut running) = start_group(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    until("three supers with the policy", || slot(&site)["active"]["replicas"].get(2).cloned());
+    running.pop().unwrap().stop();
+    let command = ["policy", "stage", "ban", "--policy-config", r#"{"ban":40}"#, "--activate", "--emergency"];
+    let done = run(&site.folder, &command);
+    let notes = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success() && notes.contains("super-3; see `pingward policy status`"), "{notes}");
+    wait_until_active(&site, 40);
+}
