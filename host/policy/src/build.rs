@@ -18,6 +18,7 @@ use crate::pack::{Label, PackError};
 mod c;
 mod javascript;
 mod rust;
+mod typescript;
 
 pub use rust::TARGET;
 

@@ -113,3 +113,23 @@ fn project_in_javascript_passes_its_cases_and_errors_have_a_position() {
         assert!(code == 1 && stderr.contains("componentize-qjs failed: ") && stderr.contains(place), "{stderr}");
     }
 }
+
+#[test]
+fn a_rule_in_typescript_replaces_an_older_one_in_javascript() {
+    let Some(tools) = javascript_tools().filter(|_| is_installed("node")) else {
+        return test_support::skip("TypeScript was not built: run npm ci --prefix plugins/cookbook/ripe-atlas-js");
+    };
+    let folder = tempfile::tempdir().unwrap();
+    run_ok(folder.path(), &["policy", "new", "my-rule", "--slot", "ban", "--lang", "js"]);
+    let project = folder.path().join("my-rule");
+    symlink(tools, project.join("node_modules")).unwrap();
+    let text = fs::read_to_string(project.join("rule.js")).unwrap();
+    for (wrong, message) in [("const x: = 1;", "rule.ts("), ("const x: number = edited;", "edited is not defined")] {
+        fs::write(project.join("rule.ts"), format!("{text}{wrong}")).unwrap();
+        let (_, stderr) = run_err(&project, &["policy", "build", "."]);
+        assert!(stderr.contains(message), "{stderr}");
+    }
+    fs::write(project.join("rule.ts"), format!("{text}const x: number = 1;")).unwrap();
+    fs::remove_file(project.join("rule.js")).unwrap();
+    run_ok(&project, &["policy", "build", "."]);
+}

@@ -16,7 +16,9 @@ use kernel::policies::decide::Slot;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
-use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_check_wit};
+use super::{
+    BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_check_wit, typescript,
+};
 use crate::contract;
 use crate::pack::{Label, label_component};
 
@@ -91,9 +93,10 @@ impl Manifest {
 /// Builds the policy in `dir`.
 pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, BuildError> {
     let (manifest, slot) = Manifest::read(dir)?;
-    let sources = sources(dir, &manifest, slot)?;
+    let mut sources = sources(dir, &manifest, slot)?;
     let tool = tool(dir, &manifest)?;
     let folder = create_build_dir(dir, options, "javascript")?;
+    typescript::translate(dir, &folder.join("typescript"), &mut sources)?;
     for (name, text) in &sources {
         let path = folder.join("source").join(name);
         let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, text));
@@ -177,7 +180,7 @@ fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
                 continue;
             } else if kind.is_dir() {
                 folders.push(relative_path);
-            } else if name.ends_with(".js") || name.ends_with(".mjs") {
+            } else if name.ends_with(".js") || name.ends_with(".mjs") || typescript::output_of(&name).is_some() {
                 modules.push((relative_path.to_string_lossy().replace('\\', "/"), read(&dir.join(&relative_path))?));
             }
             if modules.len() + folders.len() > MAX_MODULES {
@@ -189,8 +192,9 @@ fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
         }
     }
     modules.sort();
-    match modules.iter().find(|(path, _)| path == "rule.js" || path == "entry.js") {
-        Some((path, _)) if path == "rule.js" => Ok(modules),
+    let mut outputs = modules.iter().map(|(path, _)| typescript::output_of(path).unwrap_or_else(|| path.clone()));
+    match outputs.find(|path| path == "rule.js" || path == "entry.js") {
+        Some(path) if path == "rule.js" => Ok(modules),
         Some(_) => Err(manifest_error(dir, "the name entry.js is reserved: rename this module")),
         None => Err(manifest_error(dir, "rule.js is missing: it must contain the policy")),
     }
