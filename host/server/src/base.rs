@@ -1,6 +1,7 @@
 //! What a node of every role has before its role starts: its key, its tasks and its REST listener.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -107,6 +108,11 @@ impl Base {
             access,
         };
         Ok((base, rest))
+    }
+
+    /// The folder under which compiled policies are cached; `None` if the node stores no data there.
+    pub fn cache_folder(&self) -> Option<&Path> {
+        (self.has_folder && self.config.storage == Storage::Disk).then_some(&self.config.data_dir)
     }
 
     /// Creates the data that the node's API shows.

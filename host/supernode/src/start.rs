@@ -110,7 +110,7 @@ fn create_part(
 ) -> anyhow::Result<(Arc<SuperPart>, Senders)> {
     let (config, node) = (&base.config, base.key.id());
     let Replica { group, store, metrics, .. } = replica;
-    let cache = base.has_folder.then(|| compiler::cache(&config.data_dir, &base.key));
+    let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
     let policies = PolicyManager::new(group.clone(), node, compiler::engine(compiler, cache)?);
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerParts {

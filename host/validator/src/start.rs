@@ -69,7 +69,7 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let feed = SealedFeed::default();
     feed.publish([], store.complete_to()?);
 
-    let cache = base.has_folder.then(|| compiler::cache(&config.data_dir, &base.key));
+    let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
     let engine = compiler::engine(options.compiler, cache)?;
     let (signer, persisting) = Signer::new(
         base.key.clone(),

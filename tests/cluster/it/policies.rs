@@ -270,3 +270,16 @@ fn policies_run_under_a_limit_on_the_address_space() {
     let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
     assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window"), Some(0)));
 }
+
+#[test]
+fn a_super_in_memory_stores_no_compiled_policies() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    site.edit_config("[node]\n", "[node]\nstorage = \"memory\"\n");
+    let _process = site.start();
+    wait_for_round(&site.api, 1);
+    let entries = std::fs::read_dir(site.folder.join("data")).unwrap();
+    let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert_eq!(names, ["admin.sock", "admin.token"]);
+}
