@@ -80,7 +80,11 @@ static STANDARD: [Docs; 8] = [
             key("tls", "false", "whether to use HTTPS"),
             optional("method", r#""HEAD""#, "GET, HEAD or POST; without it, POST if there is a body, otherwise GET"),
             optional("body", r#""ping""#, "text to send"),
-            optional("headers", r#"{"accept":"text/plain"}"#, "table of further request headers"),
+            optional(
+                "headers",
+                r#"{"accept":"text/plain"}"#,
+                "table of further request headers. The config is public: for a credential, write {secret} and set `checks.secret_file`",
+            ),
             optional("number", r#""/result""#, "where the page has a number: `body`, or a JSON pointer"),
             optional("max_age", r#""6h""#, "the page, or its `number`, is a time of at most this age"),
             optional("time_after", r#""Synced:""#, "for `max_age`: the text before the time, if the time is not found"),

@@ -149,6 +149,7 @@ function SourceFields({ source, active, describe }) {
     <${Loaded} from=${about}>
       ${(about) => html`<${ConfigEditor} name=${source === ACTIVE ? active.name : source} about=${about} isActive=${source === ACTIVE} text=${text} setText=${setText} />`}
     <//>
+    <small class="muted">The config is public, so do not enter a credential.</small>
     ${
       source === FILE &&
       active &&
