@@ -3,8 +3,13 @@
 use crate::{Config, keys};
 
 /// The keys with a field that a reload applies.
-const RELOADED: [&str; 4] =
-    [keys::VALIDATORS.name, keys::ALLOW_NETWORKS.name, keys::ALLOW_PORTS.name, keys::ADMIN_TOKEN.name];
+const RELOADED: [&str; 5] = [
+    keys::VALIDATORS.name,
+    keys::ALLOW_NETWORKS.name,
+    keys::ALLOW_PORTS.name,
+    keys::SECRET_FILE.name,
+    keys::ADMIN_TOKEN.name,
+];
 
 impl Config {
     /// Takes the settings of the REST address that a reload applies from `new`.

@@ -454,6 +454,7 @@ fn every_changed_node_setting_is_reported() {
             "cluster.auto_join" => "true\nsupers = [\"127.0.0.1:7001\"]",
             // A reload applies them.
             "cluster.validators" | "checks.allow_networks" | "checks.allow_ports" | "rest.admin_token" => continue,
+            "checks.secret_file" => continue,
             "history.max_bytes" | "history.statements_max_bytes" => "2000000000",
             "history.statements_days" => "30",
             _ => "\"other\"",

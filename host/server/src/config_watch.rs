@@ -57,7 +57,7 @@ fn files_of(config: &Config) -> Vec<PathBuf> {
         Component::Builtin(_) => None,
     });
     let tls = config.tls.iter().flat_map(|files| [files.cert.clone(), files.key.clone()]);
-    components.chain(tls).chain([config.file.clone()]).collect()
+    components.chain(tls).chain(config.check_secret_file.clone()).chain([config.file.clone()]).collect()
 }
 
 fn versions(files: &[PathBuf]) -> Versions {

@@ -66,6 +66,9 @@ impl ConfigCommand {
                     }
                 }
                 if config.role == Role::Super {
+                    if let Some(Err(error)) = config.check_secret_file.as_deref().map(config::read_secret) {
+                        note(&format!("note: {error}"));
+                    }
                     let check_policy = program.check_policy.ok_or_else(|| program.unsupported_role(config.role))?;
                     for (slot, source) in &config.policies {
                         check_policy(*slot, source, &config.settings)

@@ -53,6 +53,7 @@ pub struct StageBody {
     /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
     builtin: Option<String>,
     /// The policy's whole config, a JSON object. The default is `{}`, or the default config of a built-in component.
+    /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
 }
 
@@ -150,6 +151,9 @@ async fn stage_policy(
 /// Runs a staged policy forward with the cluster's settings, and with the number and classes of its members.
 async fn trial_warnings(app: &App, slot: Slot, policy: Digest, config: &str) -> Result<Vec<String>, Problem> {
     let Some(policy) = app.part.policies.prepared(&policy) else { return Ok(Vec::new()) };
+    if slot == Slot::Check {
+        return Ok(app.part.checks.secret_warnings(policy, config).await);
+    }
     let read = app.read(Freshness::LOCAL, |state| {
         let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
         (state.meta.settings.clone(), classes)

@@ -7,11 +7,12 @@ use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Stage};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
+use crate::checks::secret::needs_secret;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -129,6 +130,14 @@ impl PolicyManager {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
+        // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
+        if slot == Slot::Check
+            && !self.inner.group.read(|state| state.has_level(FeatureLevel::EIGHT))
+            && needs_secret(admitted.policy.clone(), config).await
+        {
+            let what = "a check with a secret: it needs feature level 8; upgrade all supers first".into();
+            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
+        }
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;
         let stage = Stage {

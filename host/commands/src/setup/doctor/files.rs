@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use config::{Config, Role};
+use config::{Config, Role, SecretFileError, read_secret};
 use net::cluster_time::system_time_ms;
 use net::files::TOKEN_FILE;
 use net::keys;
@@ -25,7 +25,16 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
         .into_iter()
         .chain(token)
         .chain(check_certificate(config))
+        .chain(check_secret(config))
         .collect()
+}
+
+fn check_secret(config: &Config) -> Option<Finding> {
+    let file = config.check_secret_file.as_ref().filter(|_| config.role == Role::Super)?;
+    Some(match read_secret(file) {
+        Ok(_) => Finding::ok("secret", format!("{} has a secret for checks", file.display())),
+        Err(error) => Finding::problem("secret", error.to_string(), SecretFileError::HINT),
+    })
 }
 
 fn check_certificate(config: &Config) -> Option<Finding> {
