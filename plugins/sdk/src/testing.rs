@@ -26,7 +26,9 @@ use std::cell::RefCell;
 use crate::authors::{AuthorFacts, AuthorPolicy};
 #[cfg(not(target_arch = "wasm32"))]
 pub use crate::check::trial::Trial;
-use crate::{BanPolicy, Policy, Presence, Reason, Records, RewardPolicy, SigningPolicy, Standing, export, extra, flag, types};
+use crate::{
+    BanPolicy, Policy, Presence, Reason, Records, RewardPolicy, SigningPolicy, Standing, export, extra, flag, types,
+};
 
 thread_local! {
     pub(crate) static LOGGED: RefCell<Vec<(u8, String)>> = const { RefCell::new(Vec::new()) };

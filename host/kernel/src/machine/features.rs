@@ -118,6 +118,10 @@
 //! - Policies can request the members' labels, owners, response times and time [`away`](crate::members::away).
 //!   A member's tag covers its labels, and a sync logs each change of a label that a policy reads.
 //! - A policy's [`ban`](crate::settlement::ban) of a listed member has its length, and ends with a fresh start.
+//! - A batch has facts about its records' authors if the signing policy reads them, and the state counts each author's
+//!   records of the day.
+//! - Each super reports its config file, and the state decides which edits apply.
+//! - A check's request can have a placeholder for the supers' secret.
 
 use alloc::string::ToString;
 use core::fmt;

@@ -157,7 +157,7 @@ pub struct Meta {
     #[n(33)]
     pub file_owner: Option<NodeId>,
     /// `None` until a super reports its config file, as always below [`FeatureLevel::EIGHT`].
-    #[n(56)]
+    #[n(53)]
     pub config_files: Option<ConfigFiles>,
     /// Resources that the policies last needed.
     #[n(34)]

@@ -53,6 +53,7 @@ pub struct StageBody {
     /// In place of `component`: the name of a component that is built into this super, such as `ban-strikes`.
     builtin: Option<String>,
     /// The policy's whole config, a JSON object. The default is `{}`, or the default config of a built-in component.
+    /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
 }
 

@@ -19,6 +19,9 @@ use crate::response::Freshness;
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
 pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<Vec<String>, Problem> {
     let Some(policy) = app.part.policies.prepared(&digest) else { return Ok(Vec::new()) };
+    if slot == Slot::Check {
+        return Ok(app.part.checks.secret_warnings(policy, config).await);
+    }
     let read = app.read(Freshness::LOCAL, |state| {
         let classes: Vec<u32> = state.queued().map(|(_, member)| member.profile.class).collect();
         (state.meta.settings.clone(), classes)

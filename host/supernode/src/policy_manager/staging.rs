@@ -7,13 +7,12 @@ use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{
-    AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, RaiseLevel, Rejection, Removed, Reply, RoundId, Stage,
-};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
+use crate::checks::secret::needs_secret;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,16 +121,17 @@ impl PolicyManager {
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         // A super of an earlier release could not decode a command that names a newer slot.
-        if !self.inner.group.read(|state| state.has_level(slot.level())) {
-            let what = format!("the slot {slot}: it needs feature level {}; upgrade all supers first", slot.level());
-            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
-        }
+        self.require_level(&format!("the slot {slot}"), slot.level())?;
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
-        self.reach_level(admitted.description.level()).await?;
+        self.require_level("the policy", admitted.description.level())?;
+        // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
+        if slot == Slot::Check && needs_secret(admitted.policy.clone(), config).await {
+            self.require_level("a check with a secret", FeatureLevel::EIGHT)?;
+        }
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;
         let stage = Stage {
@@ -164,18 +164,13 @@ impl PolicyManager {
         Ok(Ok(Staged { policy, memory_empty, strikes_reset, removed }))
     }
 
-    /// Refuses a policy whose inputs a super of the group may not know. The only super of a group raises the level
-    /// instead, because a new cluster needs its policies before the first round.
-    async fn reach_level(&self, level: FeatureLevel) -> Result<(), PolicyError> {
+    /// Refuses to stage something that a super of the group may not know.
+    fn require_level(&self, subject: &str, level: FeatureLevel) -> Result<(), PolicyError> {
         if self.inner.group.read(|state| state.has_level(level)) {
             return Ok(());
         }
-        if self.inner.group.members()?.len() > 1 {
-            let what = format!("the policy: it needs feature level {level}; upgrade all supers first");
-            return Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } });
-        }
-        let raise = RaiseLevel { level: FeatureLevel::NEWEST, now_ms: self.inner.group.now_ms() };
-        self.propose("raising the feature level", Command::RaiseLevel(raise)).await.map(drop)
+        let what = format!("{subject}: it needs feature level {level}; upgrade all supers first");
+        Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
     }
 
     /// Checks a component for admission, without changing anything.
