@@ -30,10 +30,10 @@ const SDK_MANIFEST: (&str, &str) = ("plugins/sdk/Cargo.toml", include_str!("../e
 /// `.ci/bindings --update` writes the file.
 ///
 /// The SDK in this repository keeps the macros. The names of a component's symbols depend on the features of its
-/// dependencies, so the built-in policies would get new digests, and every upgraded cluster would swap its policies.
+/// dependencies, so the built-in policies would get new digests.
 const SDK_BINDINGS: (&str, &str) = ("plugins/sdk/src/bindings.rs", include_str!("../embedded/bindings.rs.txt"));
 /// The other sources of the Rust SDK.
-const SDK_FILES: [(&str, &str); 22] = files![
+const SDK_FILES: [(&str, &str); 23] = files![
     "plugins/sdk/src/authors.rs",
     "plugins/sdk/src/check.rs",
     "plugins/sdk/src/check/exchange.rs",

@@ -63,6 +63,8 @@ impl Uptime {
     }
 
     fn judge_one(&self, round: &Round, row: &Row, away_ms: u64, block: &mut [u8]) -> Verdict {
+        let Some((counted_away, block)) = block.split_first_chunk_mut() else { return Verdict::stay(row) };
+        let counted_ms = counted_away_ms(counted_away, away_ms);
         let is_down = match row.presence {
             Presence::Unknown => return Verdict::stay(row).because(UNKNOWN),
             Presence::Down | Presence::Up if round.suspect => return Verdict::stay(row).because(UNKNOWN),
@@ -71,8 +73,8 @@ impl Uptime {
             Presence::Up => false,
         };
         let (window_ms, round_ms) = (self.window_ms(), round.interval_ms.max(1));
-        let Some((counted_away, block)) = block.split_first_chunk_mut() else { return Verdict::stay(row) };
-        if let off_ms @ 1.. = take_new_time(counted_away, away_ms) {
+        if let off_ms @ 1.. = away_ms.saturating_sub(counted_ms) {
+            *counted_away = (!away_ms).to_le_bytes();
             window::record(block, window_ms, Period { ms: off_ms, rounds: off_ms / round_ms, is_down: true });
         }
         let totals = window::record(block, window_ms, Period { ms: round_ms, rounds: 1, is_down });
@@ -118,12 +120,13 @@ impl Uptime {
     }
 }
 
-/// The time away since the last call. Empty memory is a fresh start, so the time before it does not count; a stored value
-/// is one higher to differ from that.
-fn take_new_time(counted: &mut [u8; AWAY_BYTES], away_ms: u64) -> u64 {
-    let before_ms = u64::from_le_bytes(*counted).checked_sub(1).unwrap_or(away_ms);
-    *counted = away_ms.saturating_add(1).to_le_bytes();
-    away_ms.saturating_sub(before_ms)
+/// The time away that needs no counting. Empty memory is a fresh start, so that includes all time before it. The bits are
+/// stored inverted, to differ from empty memory.
+fn counted_away_ms(stored: &mut [u8; AWAY_BYTES], away_ms: u64) -> u64 {
+    if *stored == [0; AWAY_BYTES] {
+        *stored = (!away_ms).to_le_bytes();
+    }
+    !u64::from_le_bytes(*stored)
 }
 
 impl Policy for Uptime {

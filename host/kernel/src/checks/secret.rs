@@ -21,8 +21,6 @@ const MAX_BYTES: usize = 4 << 10;
 pub struct Secret {
     text: String,
     percent_encoded: String,
-    /// The spellings in which a service may repeat it, the longest first.
-    echoes: Vec<String>,
 }
 
 /// Why a text is no secret. No message quotes the text.
@@ -63,11 +61,7 @@ impl Secret {
         if !crate::members::is_printable(text, MAX_BYTES) {
             return Err(SecretError::NotPrintable);
         }
-        let percent_encoded = percent_encode(text);
-        let json = text.replace('\\', "\\\\").replace('"', "\\\"");
-        let mut echoes = Vec::from([percent_encoded.clone(), json.replace('/', "\\/"), json, text.into()]);
-        echoes.dedup();
-        Ok(Self { text: text.into(), percent_encoded, echoes })
+        Ok(Self { text: text.into(), percent_encoded: percent_encode(text) })
     }
 
     /// The request as it is sent.
@@ -77,22 +71,18 @@ impl Secret {
         for (_, value) in &mut sent.headers {
             *value = value.replace(PLACEHOLDER, &self.text);
         }
-        sent.body = replace(&request.body, &[PLACEHOLDER], &self.text);
+        sent.body = replace(&request.body, |rest| rest.strip_prefix(PLACEHOLDER.as_bytes()), &self.text);
         sent
     }
 
     /// Puts the placeholder wherever the reply to `request` repeats the secret.
     pub fn hide(&self, reply: &mut Reply, request: &Request) {
-        for (_, value) in &mut reply.headers {
-            *value = String::from_utf8_lossy(&replace(value.as_bytes(), &self.echoes, PLACEHOLDER)).into();
+        for text in reply.headers.iter_mut().flat_map(|(name, value)| [name, value]) {
+            let hidden = replace(text.as_bytes(), |rest| self.strip_echo(rest, false), PLACEHOLDER);
+            *text = String::from_utf8_lossy(&hidden).into();
         }
-        reply.body = replace(&reply.body, &self.echoes, PLACEHOLDER);
-        if reply.truncated
-            && let Some(bytes) = self.cut_echo_bytes(&reply.body)
-        {
-            reply.body.truncate(reply.body.len() - bytes);
-            reply.body.extend_from_slice(PLACEHOLDER.as_bytes());
-        }
+        let may_be_cut = reply.truncated || !request.reply_end.is_empty();
+        reply.body = replace(&reply.body, |rest| self.strip_echo(rest, may_be_cut), PLACEHOLDER);
         // The placeholder can be longer than what it replaces.
         if reply.body.len() > request.reply_bytes as usize {
             reply.body.truncate(request.reply_bytes as usize);
@@ -100,10 +90,35 @@ impl Secret {
         }
     }
 
-    /// The length of the secret's beginning with which a body ends.
-    fn cut_echo_bytes(&self, body: &[u8]) -> Option<usize> {
-        let beginnings = self.echoes.iter().flat_map(|echo| (MIN_BYTES..echo.len()).filter_map(|end| echo.get(..end)));
-        beginnings.filter(|beginning| body.ends_with(beginning.as_bytes())).map(str::len).max()
+    /// What follows the secret, if `bytes` begin with it. If they may be cut off, its beginning counts too.
+    fn strip_echo<'a>(&self, mut bytes: &'a [u8], may_be_cut: bool) -> Option<&'a [u8]> {
+        if let Some(rest) = bytes.strip_prefix(self.text.as_bytes()) {
+            return Some(rest);
+        }
+        for (matched, byte) in self.text.bytes().enumerate() {
+            let Some(rest) = strip_byte(bytes, byte) else {
+                // The cut can be inside an escape sequence.
+                let is_at_end = matches!(bytes, [] | [b'%' | b'\\', ..]) && bytes.len() < br"\u0000".len();
+                return (may_be_cut && is_at_end && matched >= MIN_BYTES).then_some(&[]);
+            };
+            bytes = rest;
+        }
+        Some(bytes)
+    }
+}
+
+/// Removes one character, as it is or as URLs and JSON escape it. Encoders differ in which characters they escape.
+fn strip_byte(bytes: &[u8], wanted: u8) -> Option<&[u8]> {
+    let is_digit = |digit: u8, value: u8| char::from(digit).to_digit(16) == Some(value.into());
+    match bytes {
+        [b'%', high, low, rest @ ..] | [b'\\', b'u', b'0', b'0', high, low, rest @ ..]
+            if is_digit(*high, wanted >> 4) && is_digit(*low, wanted & 15) =>
+        {
+            Some(rest)
+        }
+        [b'\\', byte @ (b'"' | b'/' | b'\\'), rest @ ..] if *byte == wanted => Some(rest),
+        [byte, rest @ ..] if *byte == wanted || (*byte, wanted) == (b'+', b' ') => Some(rest),
+        _ => None,
     }
 }
 
@@ -129,12 +144,11 @@ fn percent_encode(text: &str) -> String {
         .collect()
 }
 
-/// Replaces all `patterns` in one pass, so that no replacement is replaced again. No pattern may be empty.
-fn replace(mut bytes: &[u8], patterns: &[impl AsRef<[u8]>], with: &str) -> Vec<u8> {
+/// Replaces whatever `strip` removes, in one pass, so that no replacement is replaced again.
+fn replace<'a>(mut bytes: &'a [u8], strip: impl Fn(&'a [u8]) -> Option<&'a [u8]>, with: &str) -> Vec<u8> {
     let mut replaced = Vec::with_capacity(bytes.len());
     while let Some((first, rest)) = bytes.split_first() {
-        let mut candidates = patterns.iter().map(AsRef::as_ref).filter(|pattern| pattern.first() == Some(first));
-        if let Some(after) = candidates.find_map(|pattern| bytes.strip_prefix(pattern)) {
+        if let Some(after) = strip(bytes) {
             replaced.extend_from_slice(with.as_bytes());
             bytes = after;
         } else {
@@ -174,6 +188,9 @@ mod tests {
             ("bad a+b/c=!", false, "bad {secret}!"),
             ("?a%2Bb%2Fc%3D", false, "?{secret}"),
             (r#""a+b\/c=""#, false, r#""{secret}""#),
+            ("?a%2bb/c%3d", false, "?{secret}"),
+            (r"a\u002Bb/c\u003d", false, "{secret}"),
+            ("bad a%2Bb%2Fc%3", true, "bad {secret}"),
             ("bad a+b/c", true, "bad {secret}"),
             ("a sum: a+b", true, "a sum: a+b"),
             ("a+b/c=a+b/c=a+b/c=", false, "{secret}{secret}{sec"),

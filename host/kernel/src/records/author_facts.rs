@@ -99,8 +99,7 @@ impl State {
     /// `None` also for a member that is retired, expelled or dropped from its list, although its row still exists.
     fn member_standing(&self, node: &NodeId) -> Option<Standing> {
         let member = self.members.get(node)?;
-        let has_ended = member.retirement().is_some() || member.is_dropped() || self.check_key(node).is_err();
-        (!has_ended).then_some(member.hot.standing)
+        self.may_return(node, member).then_some(member.hot.standing)
     }
 
     /// The best standing counts, so that one broken node does not exclude an owner of many.

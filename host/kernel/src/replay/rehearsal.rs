@@ -86,10 +86,10 @@ fn is_excluded(standing: u8) -> bool {
 
 impl fmt::Display for Concern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("on this cluster's last round, the policy would ")?;
+        f.write_str("in this cluster's last round, the policy would ")?;
         match self {
             Self::PaysNobody { payable: 0, .. } => f.write_str(
-                "pay nobody, because no node could earn. A node must be up and not suspended, and one from a list \
+                "pay nobody, like any other policy. A node must be up and not suspended, and one from a list \
                  needs an owner",
             ),
             Self::PaysNobody { payable, has_memory } => {

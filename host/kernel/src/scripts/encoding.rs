@@ -55,6 +55,8 @@ fn hot() -> Hot {
         is_unseen_since_outage: false,
         last_seen: None,
         passed_by: 0,
+        serves_ban: false,
+        away: crate::members::away::TimeAway::default(),
     }
 }
 

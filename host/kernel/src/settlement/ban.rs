@@ -8,7 +8,7 @@
 //!    [`State::end_ban`]. The settlement calls that for a [listed member](crate::members::list), which sends no hello.
 //!
 //! A listed member serves a policy's ban as a suspension, so that its checks go on and people see its repair. No policy
-//! judges it meanwhile. Its first pass from the ban's last round on takes the place of the hello.
+//! judges it meanwhile. A passed check in or after the ban's last round takes the place of the hello.
 //!
 //! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their
 //! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in

@@ -128,7 +128,7 @@ fn bindings(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Files, BuildE
     let mut resolve = Resolve::default();
     let mut package = resolve.push_str("policy.wit", &text).map_err(wrong)?;
     if let Some(text) = read_world_wit(dir, wit, slot, manifest.authors)? {
-        package = resolve.push_str(&format!("{slot}.wit"), &text).map_err(wrong)?;
+        package = resolve.push_str(format!("{slot}.wit"), &text).map_err(wrong)?;
     }
     let world = resolve.select_world(&[package], Some(&contract::world(slot, manifest.authors))).map_err(wrong)?;
     let mut files = Files::default();

@@ -5,6 +5,7 @@ use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
 use config::builtin;
 use kernel::Standing;
+use kernel::checks::secret::PLACEHOLDER;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
 use kernel::settlement::exceptions::Exception;
@@ -122,7 +123,8 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
 /// The command that checks a service as the supers do. With another config, it could pass where they see a failure.
 fn check_command(url: &str, name: &str, config: &str) -> String {
     let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
-    format!("check {} --component {source} --policy-config {}", shell_word(url), shell_word(config))
+    let secret = if config.contains(PLACEHOLDER) { " --secret-file FILE" } else { "" };
+    format!("check {} --component {source} --policy-config {}{secret}", shell_word(url), shell_word(config))
 }
 
 fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {

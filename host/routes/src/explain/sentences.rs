@@ -293,7 +293,9 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
     let is_return = |moved: &MoveView| {
-        is_automatic(moved) && moved.from == Standing::Suspended.name() && moved.to != Standing::Banned.name()
+        is_automatic(moved)
+            && moved.from == Standing::Suspended.name()
+            && Standing::parse(&moved.to).is_some_and(Standing::is_paid)
     };
     if points == 0 && explanation.moves.iter().any(is_return) {
         text.push("The reward policy saw the standing from before this round, which was suspended.".into());

@@ -112,6 +112,14 @@ impl World {
         if row.presence != Presence::Up || row.standing != Standing::Suspended || has_left {
             return;
         }
+        if let Some(end) = row.ban_end {
+            let (name, round, standing) = (self.name_of(at), record.round, hot.standing);
+            if standing != if round < end { Standing::Suspended } else { Standing::Probation } {
+                self.oracle
+                    .report_violation(format!("{name} is {standing} after round {round}; its ban ends with {end}"));
+            }
+            return;
+        }
         self.count(if row.trusted { "suspended and up" } else { "suspended and up in a suspect round" });
         if !is_paid || row.earns && row.points == 0 {
             let (name, round) = (self.name_of(at), record.round);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::round::{OpenRound, PartialReport, Presence, guard};
-use kernel::{ClusterEvent, Command, LogIndex, MemberNumber, NodeId, RoundRecord, Settle, Standing};
+use kernel::{ClusterEvent, Command, LogIndex, MemberNumber, NodeId, RoundId, RoundRecord, Settle, Standing};
 
 use crate::MS;
 use crate::policies::POINTS;
@@ -18,7 +18,7 @@ const SUPER_RECOVERY: u64 = 15;
 pub(super) const SUSPENDED_IN: u32 = 3;
 
 /// The members before a settlement: key, standing and strikes by member number.
-pub(super) type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16)>;
+pub(super) type MembersBefore = BTreeMap<MemberNumber, (NodeId, Standing, u16, Option<RoundId>)>;
 
 impl World {
     /// Applies a committed entry to the oracle's state, and checks the result.
@@ -39,7 +39,10 @@ impl World {
         }
         let settled = oracle.state.meta.settled;
         let row = |(node, member): (&NodeId, &kernel::members::Member)| {
-            (member.profile.number, (*node, member.hot.standing, member.hot.strikes))
+            (
+                member.profile.number,
+                (*node, member.hot.standing, member.hot.strikes, member.hot.serves_ban.then_some(member.hot.until)),
+            )
         };
         let settles = matches!(command, Command::Settle(_));
         let mut before: MembersBefore = oracle.state.members.iter().filter(|_| settles).map(row).collect();
@@ -144,12 +147,22 @@ impl World {
             && self.oracle.active_faults == 0
             && self.oracle.last_fault_us + SUPER_RECOVERY * interval_us < opened_us;
         for (at, number) in record.members.iter().enumerate() {
-            let Some((node, standing, strikes)) = before.get(number).copied() else { continue };
+            let Some((node, standing, strikes, ban_end)) = before.get(number).copied() else { continue };
             let presence = Presence::from_code(record.presence[at]);
             let has_left_since_merge = self.oracle.goodbyes.get(&node).is_some_and(|at| *at > settle.state_index.0);
             let points = record.points[at];
             let earns = self.earns_at(self.oracle.members[&node], settle.state_index);
-            let row = MemberInRound { node, standing, strikes, presence, points, earns, trusted, has_left_since_merge };
+            let row = MemberInRound {
+                node,
+                standing,
+                strikes,
+                ban_end,
+                presence,
+                points,
+                earns,
+                trusted,
+                has_left_since_merge,
+            };
             self.check_member(&row, record, (opened_us, is_undisturbed));
         }
         let queue = self.oracle.state.queue.clone();
@@ -218,7 +231,8 @@ impl World {
         if self.is_row(at) && presence == Presence::Up {
             self.count(if row.earns { "listed, claimed and up" } else { "listed, unclaimed and up" });
         }
-        if presence == Presence::Up && standing.is_paid() && row.earns && row.points != POINTS {
+        if presence == Presence::Up && standing.is_paid() && row.ban_end.is_none() && row.earns && row.points != POINTS
+        {
             self.oracle.report_violation(format!(
                 "{name} was up in round {round} and was paid {} points instead of {POINTS} (total earned: {earned})",
                 row.points
@@ -335,6 +349,8 @@ pub(super) struct MemberInRound {
     pub(super) node: NodeId,
     pub(super) standing: Standing,
     pub(super) strikes: u16,
+    /// The last round of a ban that it serves as a suspension.
+    pub(super) ban_end: Option<RoundId>,
     pub(super) presence: Presence,
     pub(super) points: i64,
     /// Whether it had a follower or an owner in the state from which the leader made the settlement.

@@ -82,6 +82,7 @@ impl World {
     fn check_lone_failure(&mut self, at: usize, fault: ServiceFault, failed_rounds: u32, record: &RoundRecord) {
         let hot = &self.oracle.state.members[&self.node_of(at)].hot;
         let (presence, standing) = (hot.presence, hot.standing);
+        let is_banned = standing == Standing::Banned || hot.serves_ban;
         let is_constant = fault != ServiceFault::Flaps;
         let free_rounds = if is_constant { FREE_ROUNDS } else { FREE_FLAPPING_ROUNDS };
         if failed_rounds <= free_rounds {
@@ -96,7 +97,7 @@ impl World {
             "is not suspended"
         } else if is_row && standing == Standing::Banned {
             "is banned, which ends its checks,"
-        } else if !is_row && is_constant && failed_rounds >= BANNED_IN + FREE_ROUNDS && standing != Standing::Banned {
+        } else if is_constant && failed_rounds >= BANNED_IN + FREE_ROUNDS && !is_banned {
             "is not banned"
         } else {
             return;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::problem::Code;
 use api::request::ActivateBody;
-use api::view::{EffectiveFrom, PoliciesView};
+use api::view::{AlertCode, EffectiveFrom, PoliciesView, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -89,8 +89,11 @@ impl ActivationOptions {
     pub async fn activate_when_ready(&self, api: &ApiClient, slot: Slot, digest: &str) -> Result<Activation, Failure> {
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let row = policies.slots.get(slot);
-        // Another activation would clear the policy's faults. It is needed only to cancel a scheduled change.
-        if row.scheduled.is_none() && row.active.as_ref().is_some_and(|active| active.digest == digest) {
+        // Another activation would clear the policy's faults. It is needed only to cancel another change.
+        if row.scheduled.is_none()
+            && row.active.as_ref().is_some_and(|active| active.digest == digest)
+            && !has_waiting_edit(api).await?
+        {
             let summary = format!("nothing changed: {digest} is already active in the {slot} slot");
             return Ok(Activation { answer: json!({ "round": null }), summary, details: String::new() });
         }
@@ -133,6 +136,13 @@ impl ActivationOptions {
     }
 }
 
+/// Whether an edit of a config file may still replace an active policy.
+async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
+    let status: Status = api.read("/v1/status").await?;
+    let codes = [AlertCode::PolicyUnapproved, AlertCode::ConfigNotApplied].map(AlertCode::name);
+    Ok(status.group.iter().flat_map(|group| &group.alerts).any(|alert| codes.contains(&&*alert.code)))
+}
+
 /// How an activation affects memory and strikes, from the counts in an answer.
 pub fn memory_text(answer: &EffectiveFrom) -> String {
     describe_memory_reset(answer.memory_empty, answer.strikes_reset)
@@ -140,7 +150,7 @@ pub fn memory_text(answer: &EffectiveFrom) -> String {
 
 /// What an active check does in the cluster's mode; `None` if the mode cannot be read.
 async fn mode_text(api: &ApiClient) -> Option<&'static str> {
-    let status: api::view::Status = api.read("/v1/status").await.ok()?;
+    let status: Status = api.read("/v1/status").await.ok()?;
     Some(match status.group?.service_checks {
         None => "checks are off: `pingward cluster set checks.mode observe` starts them",
         Some(checks) if checks.mode == CheckMode::Enforce.name() => "a node that fails it is down",

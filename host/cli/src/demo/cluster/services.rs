@@ -127,7 +127,7 @@ impl Cluster {
         }
         let banned = self.read(|state| {
             let member = state.members.get(&node)?;
-            (member.hot.standing == Standing::Banned).then_some(member.hot.until)
+            (member.imposed_standing() == Standing::Banned).then_some(member.hot.until)
         });
         Ok(match banned.flatten() {
             Some(until) => {

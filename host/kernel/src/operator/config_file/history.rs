@@ -132,7 +132,7 @@ impl KeyHistory {
         self.applied = Some(FileValue::Absent);
     }
 
-    /// Draws the conclusions from a change of a file or of the cluster.
+    /// Accepts a return on which the files agree, and ends an edit that the cluster has applied.
     pub fn resolve(&mut self, cluster: &InCluster) {
         let latest = self.latest().clone();
         if latest != self.accepted && self.is_agreed() {

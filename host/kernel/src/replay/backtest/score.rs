@@ -283,7 +283,8 @@ impl Score {
             let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();
             if is_suspended || hot.standing == Standing::Banned && round <= hot.until {
                 row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
-                if is_suspended && matches!(seen, Sighting::Unknown | Sighting::InRealBan) {
+                let is_in_ban = member.imposed_standing() == Standing::Banned && round <= hot.until;
+                if !is_in_ban && matches!(seen, Sighting::Unknown | Sighting::InRealBan) {
                     row.unseen_suspended_ms += interval_ms;
                     continue;
                 }

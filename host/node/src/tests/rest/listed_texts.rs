@@ -158,7 +158,8 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
         &[
             "a.org is suspended",
             "It is checked, but gets neither traffic nor pay",
-            "A policy cannot ban a node from a list.",
+            "serves a ban as a suspension",
+            "The ban ends after round",
             "Run `pingward check http://a.org --component FILE --policy-config '{}'`.",
             &object,
         ],
