@@ -99,6 +99,9 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
             Some(ProposalResult::Refused { findings, .. }) => {
                 (format!("the policy is rejected: {}", findings.join("; ")), "correct the file, and reload it".into())
             }
+            _ if edit.supers.contains(&file.reading.node) => {
+                ("this super is still staging the policy".into(), "wait; a large component can take minutes".into())
+            }
             _ => (
                 "the policy is rejected, or is still being staged".into(),
                 "see `pingward status` on a super with that file; start it if it is down".into(),
