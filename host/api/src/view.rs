@@ -25,6 +25,7 @@ mod ledger;
 mod lists;
 mod nodes;
 mod operators;
+mod outages;
 mod owner;
 mod page;
 mod paging;
@@ -84,6 +85,7 @@ pub use nodes::{
     is_connected, last_answer_ms, other_view,
 };
 pub use operators::{OperatorView, Operators, WhoAmI};
+pub use outages::{CauseCount, NodeOutage, OutageGroup, OutageList, OutageView, RecentOutages};
 pub use owner::{
     MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections, OwnerEvent,
     RetirementView,

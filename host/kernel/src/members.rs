@@ -15,6 +15,7 @@ use crate::members::away::TimeAway;
 use crate::members::facts::LastSeen;
 use crate::members::labels::Labels;
 use crate::members::list::ListEntry;
+use crate::members::outages::Outages;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
@@ -32,6 +33,7 @@ pub mod goodbye;
 pub mod join;
 pub mod labels;
 pub mod list;
+pub mod outages;
 pub mod owner;
 mod profile;
 pub mod queue;
@@ -159,6 +161,9 @@ pub struct Profile {
     /// The labels that operators have set; `None` if there are none.
     #[n(22)]
     pub labels: Option<Labels>,
+    /// `None` if it joined below feature level 8, until its first outage.
+    #[n(23)]
+    pub outages: Option<Box<Outages>>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.

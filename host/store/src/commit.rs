@@ -12,9 +12,9 @@ use crate::rows::file_format::{self, HistoryBytes};
 use crate::rows::last_applied::{self, LastApplied};
 use crate::rows::pack::Packer;
 use crate::rows::{
-    answered, attachment, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, past_owner,
-    pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, usage, validators,
-    wallet,
+    answered, attachment, ban, batch, change, component, contents, entry, hot, line, memory, meta, moved, outage,
+    past_owner, pasts, payout, policy, presence, profile, replaced_key, restore, round, slot, subtotal, upload, usage,
+    validators, wallet,
 };
 use crate::tables::LAST_APPLIED;
 use crate::{Store, deleted, history};
@@ -113,6 +113,7 @@ impl Store {
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;
         }
         presence::add_rounds(&transaction, packer, writes)?;
+        outage::write_all(&transaction, writes)?;
         profile::write_all(&transaction, packer, level, writes)?;
         for write in rows.into_values() {
             write_state_row(&transaction, level, write)?;
@@ -211,6 +212,7 @@ pub(crate) fn row(write: &RowWrite) -> Option<Row> {
         | RowWrite::Move(_)
         | RowWrite::Line(_)
         | RowWrite::Change(_)
+        | RowWrite::Outage(_)
         | RowWrite::PastOwner(_)
         | RowWrite::Ban(_)
         | RowWrite::PayoutRows(..) => None,
@@ -244,6 +246,7 @@ fn write_state_row(transaction: &WriteTransaction, level: FeatureLevel, write: &
         | RowWrite::Move(_)
         | RowWrite::Line(_)
         | RowWrite::Change(_)
+        | RowWrite::Outage(_)
         | RowWrite::PastOwner(_)
         | RowWrite::Ban(_)
         | RowWrite::PayoutRows(..) => Ok(()),
@@ -267,9 +270,10 @@ fn write_history_row(
             bytes.audit += moved::write(transaction, row)?;
             return Ok(1);
         }
-        // A commit can have thousands of changes and lines, so the caller writes them together.
+        // A commit can have thousands of changes, lines and outages, so the caller writes them together.
         RowWrite::Change(_) => return Ok(1),
         RowWrite::Line(_)
+        | RowWrite::Outage(_)
         | RowWrite::Payout(_)
         | RowWrite::Meta(_)
         | RowWrite::Profile(..)

@@ -78,6 +78,7 @@ pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
 use rows::file_format::{self, FileFormat};
 pub use rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use rows::log_entry::{LogEntry, Payload};
+pub use rows::outage::OutageKey;
 use rows::pack::Packer;
 pub use rows::presence::{PRESENCE_DAYS, PresenceDay};
 pub use rows::progress::{Exclusion, Progress};

@@ -25,9 +25,9 @@ use crate::spool::{Spool, SpoolLocation, SpoolReader};
 use crate::tables::{
     ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
     ENTRIES, ENTRY_PIECES, HOT, KEYFRAME_PIECES, KEYFRAMES, LAST_APPLIED, LINES, LINES_BY_KEY, MEMBER_PRESENCE, MEMORY,
-    META, MOVES, MOVES_BY_NODE, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS, POLICIES,
-    PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS, SUBTOTALS, U64Table, UPLOADS, USAGE,
-    VALIDATORS, WALLETS,
+    META, MOVES, MOVES_BY_NODE, OUTAGES, PAST_COMPONENTS, PAST_MEMBERS, PAST_POLICIES, PASTS, PAYOUT_ROWS, PAYOUTS,
+    POLICIES, PRESENCE, PROFILE_UPDATES, PROFILES, RESTORES, ROUNDS, SLOTS, SUBTOTAL_POINTS, SUBTOTALS, U64Table,
+    UPLOADS, USAGE, VALIDATORS, WALLETS,
 };
 
 const TABLE: &str = "snapshot";
@@ -50,7 +50,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// The tables of a snapshot. Each row begins with the position of its table in this list. Add new tables only at the
 /// end, so that a release that does not know them rejects the snapshot instead of confusing two tables.
-const TABLES: [Table; 40] = [
+const TABLES: [Table; 41] = [
     Table::Numbered(META),
     Table::Numbered(HOT),
     Table::Numbered(SLOTS),
@@ -91,6 +91,7 @@ const TABLES: [Table; 40] = [
     Table::Numbered(MEMBER_PRESENCE),
     Table::Numbered(ATTACHMENTS),
     Table::Named(USAGE),
+    Table::Named(OUTAGES),
 ];
 
 #[derive(Clone, Copy)]

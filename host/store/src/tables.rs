@@ -108,6 +108,8 @@ pub(crate) const ENTRY_PIECES: U64Table = TableDefinition::new("70 entry pieces"
 pub(crate) const KEYFRAME_PIECES: U64Table = TableDefinition::new("71 keyframe pieces");
 /// Day since 1970 × 2³² + block of members → their rounds up, down and unknown on that day.
 pub(crate) const MEMBER_PRESENCE: U64Table = TableDefinition::new("72 member presence");
+/// Log index, member number → `OutageRow`.
+pub(crate) const OUTAGES: BytesTable = TableDefinition::new("75 outages");
 
 // The file of the log, which has `ABOUT` too.
 
@@ -177,7 +179,7 @@ const NUMBERED: [U64Table; 26] = [
     ATTACHMENTS,
 ];
 /// The tables of a state with byte strings as keys.
-const NAMED: [BytesTable; 17] = [
+const NAMED: [BytesTable; 18] = [
     PROFILES,
     WALLETS,
     POLICIES,
@@ -195,6 +197,7 @@ const NAMED: [BytesTable; 17] = [
     BANS,
     SUBTOTAL_POINTS,
     USAGE,
+    OUTAGES,
 ];
 
 /// Creates all tables of a state that do not exist yet, so that readers never miss one.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use kernel::checks::result::CheckOutcome;
 use kernel::members::Member;
+use kernel::members::outages::OutageCause;
 use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::round::{Presence, fact};
@@ -24,6 +25,9 @@ kernel::named_enum! {
         FailedCheck = "failed_check",
         /// One of the first four. Only the settlement tells which, and it takes long to read.
         Silent = "silent",
+        Stopped = "stopped",
+        Banned = "banned",
+        Outdated = "outdated",
     }
 }
 
@@ -77,6 +81,9 @@ impl CauseKind {
             Self::FailedCheck => {
                 ("failed its check", "Repair the node's service, and then let a super check it again.")
             }
+            Self::Stopped => ("was stopped", "Start the node."),
+            Self::Banned => ("was banned", "Wait until the ban ends, or object to it."),
+            Self::Outdated => ("had an outdated version", "Install the release of the supers."),
             Self::Silent => {
                 ("did not answer in time", "Check the node's process, its network, its load and any health command.")
             }
@@ -93,6 +100,7 @@ impl CauseKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cause {
     /// `failed_check`, `no_connection`, `no_answer`, `late_answer` or `invalid_messages`; `silent` for any of the last four.
+    /// An outage can also have `stopped`, `banned` or `outdated`.
     pub kind: Cow<'static, str>,
     /// What failed, as it follows the node's name: `failed its check: 3 days behind, limit 6 h`. The wording may change.
     pub text: String,
@@ -107,6 +115,17 @@ impl Cause {
         let check = check.filter(|text| kind == CauseKind::FailedCheck && !text.is_empty());
         let text = check.map_or_else(|| what.into(), |check| format!("{what}: {check}"));
         Self { kind: kind.name().into(), text, cure: cure.into() }
+    }
+
+    pub fn of_outage(cause: &OutageCause) -> Self {
+        match cause {
+            OutageCause::FailedCheck { text, .. } => Self::new(CauseKind::FailedCheck, Some(text)),
+            OutageCause::NoAnswer => Self::new(CauseKind::Silent, None),
+            OutageCause::NoConnection => Self::new(CauseKind::NoConnection, None),
+            OutageCause::Stopped => Self::new(CauseKind::Stopped, None),
+            OutageCause::Banned => Self::new(CauseKind::Banned, None),
+            OutageCause::Outdated => Self::new(CauseKind::Outdated, None),
+        }
     }
 
     /// The cause in the record of a ban; `None` if the member was not down.

@@ -9,7 +9,7 @@ use super::finding::Finding;
 use super::report::{CheckReport, CheckedRound};
 use super::result::CheckOutcome;
 use super::service::{Endpoint, Host};
-use crate::members::goodbye::Outage;
+use crate::members::goodbye::SuperOutage;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
@@ -63,7 +63,7 @@ impl State {
         }
         let usual_times = evidence.usual_times();
         self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
-        self.renew_pool(&findings, record, Outage::of(report, &self.meta).is_some(), fx);
+        self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), fx);
 
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {

@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckedRound;
 use crate::machine::attachment::Attachment;
+use crate::members::outages::OutageRow;
 use crate::members::owner::OwnerChange;
 use crate::members::owner::past::PastOwner;
 use crate::members::reliability::PastBlock;
@@ -228,6 +229,8 @@ pub enum RowWrite {
     Change(ChangeLogEntry),
     /// A ban with its grounds, in addition to its [`RowWrite::Move`].
     Ban(Box<BanRecord>),
+    /// An outage that has ended.
+    Outage(Box<OutageRow>),
     /// An owner key has lost a member.
     PastOwner(Box<PastOwner>),
     /// All rows of the payout with this number. Unlike history, they are stored permanently.

@@ -408,6 +408,7 @@ impl State {
             | RowWrite::Move(_)
             | RowWrite::Line(_)
             | RowWrite::Change(_)
+            | RowWrite::Outage(_)
             | RowWrite::PastOwner(_)
             | RowWrite::Ban(_)
             | RowWrite::PayoutRows(..) => {}

@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::members::outages::{MemberRound, Outages};
 use crate::members::{Member, QueueState};
 use crate::round::Report;
 use crate::round::blame::{Excuse, ExcuseKind, is_leaving};
 use crate::round::facts::{Condition, ConditionCounts, Observation, RoundFacts};
-use crate::{FeatureLevel, MemberNumber, NodeId, RoundId, RoundRecord, State, legacy};
+use crate::{Effects, FeatureLevel, MemberNumber, NodeId, RoundId, RoundRecord, State, legacy};
 
 /// The health of the network counts the members that have served within this time, ms.
 pub const LATELY_MS: u64 = 24 * 3_600_000;
@@ -36,6 +37,9 @@ pub struct RecordedFacts {
     /// The members that neither served nor were simply [out](Condition::Out), in order of number.
     #[n(1)]
     pub others: Vec<(MemberNumber, RoundFacts)>,
+    /// All members without retired, expelled and dropped ones, also those that never served. `None` below feature level 8.
+    #[n(2)]
+    pub all: Option<ConditionCounts>,
 }
 
 impl RoundRecord {
@@ -75,6 +79,10 @@ impl State {
         if facts.observation != Observation::Served && facts.excuse.is_none() && is_leaving(member, self.meta.settled) {
             facts.excuse = Some(Excuse { kind: ExcuseKind::Leaving, until: None });
         }
+        if facts.condition == Condition::Doubtful && member.profile.open_outages().is_some_and(Outages::is_surely_down)
+        {
+            facts.condition = Condition::Down;
+        }
         facts
     }
 
@@ -111,12 +119,15 @@ impl State {
         member.retirement().is_none() && !member.is_dropped() && self.check_key(node).is_ok()
     }
 
-    /// Stores the facts of a round. Call this before the settlement changes any member.
-    pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord) {
+    /// Stores the facts of a round, and the outages that follow from them. Call this before the settlement changes any member.
+    pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
         if !self.has_level(FeatureLevel::SEVEN) {
             return;
         }
         let mut recorded = RecordedFacts::default();
+        let records_outages = self.has_level(FeatureLevel::EIGHT);
+        let mut outages = Vec::new();
+        let mut all = ConditionCounts::default();
         let mut inactive = ConditionCounts::default();
         let mut queued = Vec::with_capacity(self.queue.len());
         for (node, member) in self.members.iter() {
@@ -125,8 +136,16 @@ impl State {
             } else {
                 self.facts_outside_queue(member, record.now_ms)
             };
+            let is_up = facts.condition == Condition::Up;
+            if is_up || self.may_return(node, member) {
+                all.add(facts.condition, 1);
+            }
+            if records_outages && (!is_up || member.profile.open_outages().is_some()) {
+                let round = MemberRound { node, member, facts, report, at: queued.len(), now_ms: record.now_ms };
+                outages.extend(self.next_outages(round, fx).map(|next| (*node, next)));
+            }
             let mut served_ms = record.now_ms;
-            if facts.condition != Condition::Up {
+            if !is_up {
                 served_ms = self.last_served_ms(member).unwrap_or(0);
             }
             if self.is_active(node, member, facts.condition, record.now_ms) {
@@ -145,6 +164,10 @@ impl State {
         let members = self.members.values_mut().filter(|member| member.hot.queue_state.is_queued());
         for (member, seen) in members.zip(queued) {
             member.hot.last_seen = Some(seen);
+        }
+        if records_outages {
+            self.store_outages(outages, fx);
+            recorded.all = Some(all);
         }
         if recorded.network.total() == 0 {
             recorded.network = inactive;

@@ -81,12 +81,12 @@ impl Profile {
 
 /// A round in which no majority of the supers worked throughout, so that a goodbye may have been lost.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Outage {
+pub(crate) struct SuperOutage {
     /// One bit for each seat that has opened for followers again. Its pings were sent after the outage.
     reopened: u8,
 }
 
-impl Outage {
+impl SuperOutage {
     /// `meta` must have the seats from before the report's round.
     pub(crate) fn of(report: &Report, meta: &Meta) -> Option<Self> {
         let (mut seats, mut steady, mut reopened, mut is_new) = (0, 0, 0, false);
@@ -116,7 +116,7 @@ impl Hot {
 
     /// Tracks whether the member was seen since an outage. Call this after the round's observations are stored.
     /// `pinged` has one bit for each seat.
-    pub(crate) fn note_outage(&mut self, outage: Option<Outage>, pinged: u8) {
+    pub(crate) fn note_outage(&mut self, outage: Option<SuperOutage>, pinged: u8) {
         self.is_unseen_since_outage = match outage {
             // The member was gone before the outage.
             _ if self.absence == Absence::Counted => false,
@@ -214,7 +214,7 @@ mod tests {
                 ..testing::seat_report(Vec::new())
             };
             let report = Report { seats: seats().map(of).collect(), ..Report::default() };
-            assert_eq!(Outage::of(&report, &meta).is_some(), failed >= 2);
+            assert_eq!(SuperOutage::of(&report, &meta).is_some(), failed >= 2);
         }
     }
 

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
+use crate::members::outages::Outages;
 use crate::members::reception::full_retry_ms;
 use crate::members::{Absence, Hello, HelloRejection, Member, Profile, QueueState, is_printable, network};
 use crate::settlement::ban::Ban;
@@ -318,6 +319,7 @@ impl State {
             without_service_since: None,
             list_entry: None,
             labels: None,
+            outages: self.has_level(FeatureLevel::EIGHT).then(|| Outages::of_new_member(now_ms).into()),
         };
         self.members.insert(join.node, Member::new(profile));
     }

@@ -4,6 +4,7 @@ use core::ops::{Deref, DerefMut};
 
 use super::Profile;
 use crate::base::shared::Shared;
+use crate::members::outages::Outages;
 use crate::members::owner::OwnerData;
 use crate::{MemberNumber, ProtocolVersion, RoundId};
 
@@ -27,6 +28,7 @@ pub(crate) struct Summary {
     has_reason: bool,
     has_owner: bool,
     has_returned: bool,
+    has_open_outage: bool,
 }
 
 impl SharedProfile {
@@ -41,6 +43,7 @@ impl SharedProfile {
             has_reason: !self.reason.is_empty(),
             has_owner: self.owner.is_some(),
             has_returned: self.returned_at.is_some(),
+            has_open_outage: self.outages.as_ref().is_some_and(|outages| outages.open().next().is_some()),
         })
     }
 
@@ -59,6 +62,11 @@ impl SharedProfile {
     /// The field `returned_at`.
     pub(crate) fn returned_at(&self) -> Option<RoundId> {
         if self.summary().has_returned { self.returned_at } else { None }
+    }
+
+    /// The field `outages`, if one of them is [open](Outages::open).
+    pub fn open_outages(&self) -> Option<&Outages> {
+        if self.summary().has_open_outage { self.outages.as_deref() } else { None }
     }
 
     /// The field `owner`.

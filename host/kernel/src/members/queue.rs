@@ -133,6 +133,7 @@ impl State {
         self.end_ownership(node, fx);
         let Some(member) = self.members.remove(&node) else { return };
         let number = member.profile.number;
+        member.close_outages(&node, self.meta.stamp_ms, fx);
         self.numbers.remove(&number);
         self.leave_network_group(network(&member.profile.ip));
         fx.writes.push(RowWrite::Profile(node, None));

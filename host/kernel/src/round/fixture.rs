@@ -56,6 +56,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         without_service_since: None,
         list_entry: None,
         labels: None,
+        outages: None,
     }
 }
 

@@ -259,6 +259,7 @@ fn the_encoding_of_a_round_of_level_0_does_not_change() {
             | RowWrite::Move(_)
             | RowWrite::Line(_)
             | RowWrite::Change(_)
+            | RowWrite::Outage(_)
             | RowWrite::PastOwner(_)
             | RowWrite::Ban(_) => {}
         }

@@ -74,6 +74,7 @@ impl StoredRows {
                 | RowWrite::Move(_)
                 | RowWrite::Line(_)
                 | RowWrite::Change(_)
+                | RowWrite::Outage(_)
                 | RowWrite::PastOwner(_)
                 | RowWrite::Ban(_) => {}
             }
@@ -167,6 +168,7 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                 let subject = row.typed_subject.as_ref().unwrap();
                 assert!(is_new(subject) || untyped.about() == row.typed_subject, "{row:?}");
             }
+            RowWrite::Outage(row) => check_roundtrip(&**row),
             RowWrite::PastOwner(row) => check_roundtrip(&**row),
             RowWrite::Ban(row) => check_roundtrip(&**row),
             RowWrite::Validators(row) => check_roundtrip(&**row),

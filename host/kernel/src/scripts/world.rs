@@ -216,6 +216,7 @@ impl World {
                 | RowWrite::PayoutRows(..)
                 | RowWrite::Move(_)
                 | RowWrite::Change(_)
+                | RowWrite::Outage(_)
                 | RowWrite::PastOwner(_)
                 | RowWrite::Ban(_) => {}
             }

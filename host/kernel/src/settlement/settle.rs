@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use crate::base::cbor::Codec as _;
 use crate::base::limits::{BLOCK_MEMBERS, PONG_ADDRESS_CHARS};
 use crate::checks::CheckMode;
-use crate::members::goodbye::Outage;
+use crate::members::goodbye::SuperOutage;
 use crate::members::{Absence, Member, is_printable};
 use crate::policies::decide::{Description, Fault, Slot};
 use crate::policies::{Memory, PolicyRow, SlotState};
@@ -37,7 +37,7 @@ impl State {
         let mut record = self.new_record(settle, now_ms, fx);
 
         if fx.mode != Mode::Simulated {
-            self.note_facts(&settle.report, &mut record);
+            self.note_facts(&settle.report, &mut record, fx);
         }
         let mut settlement = self.settlement(settle, &mut record, fx.mode);
         settlement.apply_observations(fx);
@@ -332,7 +332,7 @@ impl<'a> Settlement<'a> {
         let round = self.settle.round;
         let report = &self.settle.report;
         let trusted = !report.guard_result.is_suspect();
-        let outage = Outage::of(report, self.meta);
+        let outage = SuperOutage::of(report, self.meta);
         let mut up = 0;
         let mut down = 0;
         let mut unknown = 0;

@@ -35,6 +35,7 @@ pub(crate) mod last_applied;
 pub(crate) mod line;
 pub(crate) mod log_entry;
 pub(crate) mod moved;
+pub(crate) mod outage;
 pub(crate) mod pack;
 pub(crate) mod past_member;
 pub(crate) mod past_owner;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
@@ -264,6 +264,16 @@ fn add_to_day(
         members.retain_in(..block_key(oldest + 1, MemberNumber(0)), |_, _| false).map_err(disk_error)?;
     }
     Ok(())
+}
+
+/// The time of the stored days and of the next one, ms since 1970; `None` until all [`PRESENCE_DAYS`] are in use.
+pub(crate) fn stored_time(transaction: &WriteTransaction) -> Result<Option<Range<u64>>, StoreError> {
+    let days = transaction.open_table(PRESENCE).map_err(disk_error)?;
+    if days.len().map_err(disk_error)? < PRESENCE_DAYS {
+        return Ok(None);
+    }
+    let ends = days.first().map_err(disk_error)?.zip(days.last().map_err(disk_error)?);
+    Ok(ends.map(|((first, _), (last, _))| first.value() * DAY_MS..(last.value() + 2).saturating_mul(DAY_MS)))
 }
 
 impl Store {

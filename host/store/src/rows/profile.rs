@@ -111,6 +111,7 @@ mod tests {
             without_service_since: None,
             list_entry: None,
             labels: None,
+            outages: None,
         }
     }
 

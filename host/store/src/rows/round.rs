@@ -53,7 +53,7 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
         reasons: Vec::new(),
         exceptions: None,
         failed_checks: None,
-        facts: record.facts.as_ref().map(|facts| RecordedFacts { network: facts.network, others: Vec::new() }),
+        facts: record.facts.as_ref().map(|facts| RecordedFacts { others: Vec::new(), ..*facts }),
         slots: record.slots.clone(),
         ..*record
     }

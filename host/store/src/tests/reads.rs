@@ -38,6 +38,7 @@ fn store_and_model() -> (Store, Model, Player) {
                     RowWrite::Line(row) => model.lines.push(row),
                     RowWrite::Change(row) => model.changes.push(row),
                     RowWrite::Meta(_)
+                    | RowWrite::Outage(_)
                     | RowWrite::PastOwner(_)
                     | RowWrite::Ban(_)
                     | RowWrite::Profile(..)

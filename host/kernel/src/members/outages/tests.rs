@@ -1,0 +1,1 @@
+//! Outages as settlements record them.

@@ -1,0 +1,114 @@
+//! The outages that have ended, in the order in which they were stored.
+//!
+//! Invariant: they stay as long as the days of [presence](super::presence), and do not count towards the limits of
+//! history.
+
+use std::ops::{Bound, ControlFlow};
+
+use kernel::members::outages::OutageRow;
+use kernel::{LogIndex, MemberNumber, RowWrite};
+use redb::{ReadableTable, ReadableTableMetadata as _, WriteTransaction};
+
+use crate::error::{StoreError, disk_error};
+use crate::history::max_deletions;
+use crate::rows::{decode, encode, hex, presence};
+use crate::tables::OUTAGES;
+use crate::{Direction, Seek, Store};
+
+const TABLE: &str = "outages";
+/// Most rows: two a day for each of 10,000 members.
+const MAX_ROWS: u64 = 2_000_000;
+
+/// The position of an outage in the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OutageKey {
+    pub index: LogIndex,
+    pub number: MemberNumber,
+}
+
+impl OutageKey {
+    pub const fn of(row: &OutageRow) -> Self {
+        Self { index: row.index, number: row.number }
+    }
+
+    fn bytes(self) -> Vec<u8> {
+        [self.index.0.to_be_bytes().as_slice(), &self.number.0.to_be_bytes()].concat()
+    }
+}
+
+/// Stores the outages among the writes of a commit, and deletes old ones. Call this after the days are updated.
+pub(crate) fn write_all(transaction: &WriteTransaction, writes: &[RowWrite]) -> Result<(), StoreError> {
+    write_within(transaction, writes, MAX_ROWS)
+}
+
+fn write_within(transaction: &WriteTransaction, writes: &[RowWrite], max_rows: u64) -> Result<(), StoreError> {
+    let mut table = transaction.open_table(OUTAGES).map_err(disk_error)?;
+    let mut added = 0;
+    for write in writes {
+        if let RowWrite::Outage(row) = write {
+            table.insert(OutageKey::of(row).bytes().as_slice(), encode(TABLE, row)?.as_slice()).map_err(disk_error)?;
+            added += 1;
+        }
+    }
+    let days_ms = presence::stored_time(transaction)?;
+    for _ in 0..max_deletions(added) {
+        let oldest = table.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value()));
+        let Some(oldest) = oldest.transpose()? else { break };
+        // A date in the future, from a wrong clock, must not keep all later rows.
+        let is_expired = days_ms.as_ref().zip(oldest.outage.until_ms).is_some_and(|(days, end)| !days.contains(&end));
+        if !is_expired && table.len().map_err(disk_error)? <= max_rows {
+            break;
+        }
+        table.pop_first().map_err(disk_error)?;
+    }
+    Ok(())
+}
+
+fn decode_row(key: &[u8], row: &[u8]) -> Result<OutageRow, StoreError> {
+    decode(TABLE, std::fmt::from_fn(|f| f.write_str(&hex(key))), row)
+}
+
+impl Store {
+    /// Passes the outages beyond a position to `visit`, in the direction of `seek`, until it breaks.
+    pub fn scan_outages(
+        &self,
+        seek: Seek<OutageKey>,
+        visit: &mut dyn FnMut(OutageRow) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        let table = self.reader()?.open_table(OUTAGES).map_err(disk_error)?;
+        let key = seek.key().bytes();
+        let (position, direction) = (Bound::Excluded(key.as_slice()), seek.direction());
+        let range = match direction {
+            Direction::Forward => (position, Bound::Unbounded),
+            Direction::Backward => (Bound::Unbounded, position),
+        };
+        let mut rows = table.range::<&[u8]>(range).map_err(disk_error)?;
+        while let Some(row) = if direction == Direction::Forward { rows.next() } else { rows.next_back() } {
+            let (key, row) = row.map_err(disk_error)?;
+            if visit(decode_row(key.value(), row.value())?).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes one member's outages to `visit`, from this row back to its oldest one, until it breaks.
+    pub fn follow_outages(
+        &self,
+        newest: OutageKey,
+        visit: &mut dyn FnMut(OutageRow) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        let table = self.reader()?.open_table(OUTAGES).map_err(disk_error)?;
+        let mut next = Some(newest.index);
+        while let Some(index) = next {
+            let key = OutageKey { index, ..newest }.bytes();
+            let Some(row) = table.get(key.as_slice()).map_err(disk_error)? else { break };
+            let row = decode_row(&key, row.value())?;
+            next = row.previous.filter(|previous| *previous < index);
+            if visit(row).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
