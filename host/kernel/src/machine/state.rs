@@ -226,6 +226,9 @@ pub struct PolicyUsage {
     /// Fuel that the ban policy used in the last round in which it answered.
     #[n(3)]
     pub ban_fuel: u64,
+    /// The reward policy that last asked for points; `None` below feature level 8.
+    #[n(4)]
+    pub paying_policy: Option<Digest>,
 }
 
 /// A network group: a /24 or /64 from which members come.

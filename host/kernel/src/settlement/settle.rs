@@ -236,6 +236,7 @@ impl State {
             usage.members = columns.points.len() as u32;
             usage.points = u64::try_from(points).unwrap_or(u64::MAX);
             usage.reward_fuel = settle.reward.fuel;
+            usage.paying_policy = settle.reward.policy.filter(|_| self.has_level(FeatureLevel::EIGHT));
         }
         if let Answer::Columns(_) = &settle.ban.answer {
             usage.ban_fuel = settle.ban.fuel;
