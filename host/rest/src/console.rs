@@ -1,14 +1,16 @@
 //! The console for browsers: its page at `/`, and its files from `assets/console`, which are part of the binary.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use api::problem::{Code, Problem};
+use api::view::PageView;
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use kernel::Digest;
+use kernel::base::plain::for_html;
 use net::listen::proxy::ForwardedRequest;
 
 use super::tag::{IfNoneMatch, Tag};
@@ -49,6 +51,7 @@ const FILES: &[(&str, &str)] = embed![
     "lib/resource.js",
     "lib/router.js",
     "lib/session.js",
+    "lib/states.js",
     "lib/store.js",
     "lib/tokens.js",
     "parts/access-actions.js",
@@ -69,17 +72,20 @@ const FILES: &[(&str, &str)] = embed![
     "parts/fields.js",
     "parts/form.js",
     "parts/health.js",
-    "parts/incident.js",
     "parts/navigation.js",
     "parts/node-actions.js",
     "parts/node-folds.js",
     "parts/node-picker.js",
+    "parts/node-state.js",
+    "parts/node-table.js",
     "parts/objection.js",
+    "parts/outages.js",
     "parts/page-actions.js",
     "parts/payments.js",
     "parts/payout.js",
     "parts/policy-actions.js",
     "parts/policy-config.js",
+    "parts/pool.js",
     "parts/record-list.js",
     "parts/setting-actions.js",
     "parts/shell.js",
@@ -99,10 +105,10 @@ const FILES: &[(&str, &str)] = embed![
     "screens/nodes.js",
     "screens/objections.js",
     "screens/operators.js",
+    "screens/outages.js",
     "screens/payout.js",
     "screens/payouts.js",
     "screens/policies.js",
-    "screens/pool.js",
     "screens/record.js",
     "screens/records.js",
     "screens/settings.js",
@@ -117,7 +123,7 @@ const FILES: &[(&str, &str)] = embed![
 ];
 
 /// The modules that every screen needs. With this list, a browser requests them at once instead of import by import.
-const PRELOADED: [&str; 17] = [
+const PRELOADED: [&str; 18] = [
     "vendor/preact.js",
     "lib/api.js",
     "lib/event-stream.js",
@@ -127,6 +133,7 @@ const PRELOADED: [&str; 17] = [
     "lib/resource.js",
     "lib/router.js",
     "lib/session.js",
+    "lib/states.js",
     "lib/store.js",
     "parts/basics.js",
     "parts/dialog.js",
@@ -154,14 +161,33 @@ pub async fn index(
     let link = |path: &&str| format!("<li><a href=\"{prefix}{path}\">{path}</a></li>");
     let links: Vec<String> = app.context().part.links().iter().map(link).collect();
     let preloads = PRELOADED.map(|path| format!("<link rel=\"modulepreload\" href=\"{prefix}/console/{path}\">"));
+    // This route needs no token, so it must not show the texts of a private network.
+    let texts = if app.context().public_reads {
+        Arc::clone(&app.context().part).page(&app).await.unwrap_or_default()
+    } else {
+        PageView::default()
+    };
     // Names and prefixes are checked where they are read, and have no character that HTML interprets.
     let page = PAGE
         .replace("{name}", &app.context().name)
         .replace("{role}", app.context().role.name())
         .replace("{prefix}", prefix)
         .replace("{preloads}", &preloads.join("\n"))
-        .replace("{links}", &links.join("\n"));
+        .replace("{links}", &links.join("\n"))
+        // This comes last, because the operator's texts can contain the other placeholders.
+        .replace("{title}", &title_tags(texts, &app.context().name));
     respond("text/html; charset=utf-8", &Digest::of(page.as_bytes()).into(), &known, page)
+}
+
+/// The title and the description for search engines and for previews of links, which run no scripts.
+fn title_tags(page: PageView, node_name: &str) -> String {
+    let title = for_html(&page.title.unwrap_or_else(|| format!("pingward {node_name}")));
+    let mut tags = vec![format!("<title>{title}</title>"), format!(r#"<meta property="og:title" content="{title}">"#)];
+    if let Some(text) = page.text {
+        let text = for_html(&text.replace('\n', " "));
+        tags.push(format!(r#"<meta name="description" property="og:description" content="{text}">"#));
+    }
+    tags.join("\n")
 }
 
 /// Returns a file of the console.

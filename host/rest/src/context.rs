@@ -7,7 +7,7 @@ use std::time::Instant;
 use crate::bus::Events;
 use api::directory::Directory;
 use api::problem::{Code, Problem};
-use api::view::{Check, Status};
+use api::view::{Check, PageView, Status};
 use axum::response::Response;
 use config::Role;
 use futures_util::future::BoxFuture;
@@ -88,6 +88,11 @@ pub trait Part: Any + Send + Sync {
     /// The setting `payouts.hide_addresses`, which only supers know.
     fn hides_payout_addresses(self: Arc<Self>, _: &App) -> Answer<'_, bool> {
         Box::pin(std::future::ready(Ok(false)))
+    }
+
+    /// The texts of the network's first page, which only supers know.
+    fn page(self: Arc<Self>, _: &App) -> Answer<'_, PageView> {
+        Box::pin(std::future::ready(Ok(PageView::default())))
     }
 
     /// The data of the role, if it is another type than the one that implements this trait.

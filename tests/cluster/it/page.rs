@@ -15,8 +15,10 @@ fn an_operator_sets_the_first_page_and_anybody_reads_it() {
     assert_eq!(run_ok(folder.path(), &["cluster", "page", "--api", &site.api]), changed);
 
     site.run_ok(&["cluster", "page", "--notice", ""]);
+    site.run_ok(&["cluster", "page", "--link", "https://example.org"]);
     assert_eq!(
         get(&site.api, "/v1/page"),
-        json!({ "title": "Our mirrors", "text": "One.\nTwo.", "notice": null, "notice_ms": null, "group_by": "country" })
+        json!({ "title": "Our mirrors", "text": "One.\nTwo.", "notice": null, "notice_ms": null, "group_by": "country",
+            "link": "https://example.org" })
     );
 }

@@ -24,6 +24,8 @@ use tab::Tab;
 /// A text of another person, which must stay text.
 const MARKUP: &str = "<img src=x><b>bold</b>";
 const ROW: &str = "[role=rowgroup] [role=row]";
+/// The names in the table of nodes, from the top.
+const NAMES: &str = "[...document.querySelectorAll('[role=cell][data-column=name]')].map(e => e.textContent)";
 
 /// A demo in which slow followers get no strikes that matter, and validators refuse long records.
 fn start_lenient_demo(folder: &Path) -> (Process, String) {
@@ -79,7 +81,8 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
         (api, &node, ".stat", "Uptime"),
         (api, "policies/reward", ".card", "points_per_round"),
         (api, "policies/check", ".card", "/lastsync"),
-        (api, "pool", "td", "follower-1"),
+        (api, "pool", ROW, "follower-1"),
+        (api, "outages", "h1", "Outages"),
         (api, "supers", "td", "leader"),
         (api, "records", "td", "signed"),
         (api, "settings", ".setting", "Length of a round"),
@@ -243,7 +246,7 @@ fn console_shows_a_ban_live_and_reconnects() {
     let follower_process = start_after_a_failing_health_command(&mut tab, &follower);
     tab.open(&site.api, "nodes");
     tab.see(ROW, "follower-1");
-    tab.wait_for("!document.querySelector('.reason')");
+    tab.wait_for("!document.querySelector('[data-column=check]')");
     tab.assert_no_problems(&[]);
 
     process.kill();
@@ -252,10 +255,10 @@ fn console_shows_a_ban_live_and_reconnects() {
     tab.see(ROW, "follower-1");
     let _process = site.start();
     tab.see("[role=status]", "Live");
-    // Without the list, only an event can change the row.
-    tab.call("Network.setBlockedURLs", &json!({ "urls": ["*limit=1000*"] }));
+    tab.use_phone();
     site.run_ok(&["bans", "add", "follower-1", "--rounds", "10000", "--reason", MARKUP]);
-    tab.see(ROW, "banned");
+    tab.see("[role=cell] .badge", "banned");
+    tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
 
     tab.open(&follower.api, "");
     tab.see(".notice", MARKUP);
@@ -282,9 +285,8 @@ fn console_shows_a_ban_live_and_reconnects() {
     follower_process.kill();
     site.run_ok(&["bans", "add", "follower-1", "--rounds", "1", "--reason", "test"]);
     tab.see(".stat", "its ban has ended");
-    tab.call("Network.setBlockedURLs", &json!({ "urls": [] }));
     tab.open(&site.api, "nodes");
-    tab.see(ROW, "ban ended");
+    tab.see(ROW, "absent");
     let question = String::from_utf8(run(&site.folder, &["nodes", "expel", "follower-1", "--reason", "test"]).stderr);
     assert!(question.as_ref().unwrap().contains("Expel follower-1 ("), "{question:?}");
 

@@ -20,6 +20,8 @@ pub struct PageView {
     pub notice_ms: Option<u64>,
     /// The key of the label by which the page groups nodes, such as `country`.
     pub group_by: Option<String>,
+    /// The HTTP or HTTPS URL of the project's site, at most 200 characters.
+    pub link: Option<String>,
 }
 
 /// A change of the first page. A field that is left out stays, and an empty text clears it.
@@ -38,6 +40,9 @@ pub struct PageBody {
     /// The key of the label by which the page groups nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_by: Option<String>,
+    /// The URL of the project's site. It needs feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,
@@ -52,6 +57,7 @@ impl PageView {
             notice: non_empty(&page.notice),
             notice_ms: Some(page.notice_ms).filter(|_| !page.notice.is_empty()),
             group_by: non_empty(&page.group_by),
+            link: page.link.clone(),
         })
     }
 }
@@ -59,7 +65,7 @@ impl PageView {
 impl PageBody {
     /// The change, and its reason.
     pub fn into_change(self) -> (PageChange, String) {
-        let Self { title, text, notice, group_by, reason } = self;
-        (PageChange { title, text, notice, group_by }, reason)
+        let Self { title, text, notice, group_by, link, reason } = self;
+        (PageChange { title, text, notice, group_by, link }, reason)
     }
 }

@@ -8,12 +8,13 @@ use minicbor::{Decode, Encode};
 use crate::base::plain;
 use crate::members::labels;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Rejection, Reply, State};
+use crate::{ChangeSubject, Effects, FeatureLevel, Rejection, Reply, State};
 
 pub const TITLE_CHARS: usize = 80;
 /// The text is in the row that every command writes, so it is an introduction and no document.
 pub const TEXT_CHARS: usize = 1_000;
 pub const NOTICE_CHARS: usize = 500;
+pub const LINK_CHARS: usize = 200;
 
 /// The texts of the page. An empty one is not set.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -32,6 +33,9 @@ pub struct Page {
     /// The key of the label by which the page groups nodes.
     #[n(4)]
     pub group_by: String,
+    /// The URL of the project's site. It is never empty, so a page without a link has the bytes of earlier levels.
+    #[n(5)]
+    pub link: Option<String>,
 }
 
 /// See [`Operation::SetPage`](crate::Operation::SetPage). `None` keeps a text, and an empty one clears it.
@@ -45,11 +49,33 @@ pub struct PageChange {
     pub notice: Option<String>,
     #[n(3)]
     pub group_by: Option<String>,
+    #[n(4)]
+    pub link: Option<String>,
+}
+
+impl PageChange {
+    /// The feature level that this change needs. Supers of earlier releases would ignore a link.
+    pub const fn level(&self) -> FeatureLevel {
+        if self.link.is_some() { FeatureLevel::EIGHT } else { FeatureLevel::SEVEN }
+    }
+}
+
+/// Other schemes could run code in a visitor's browser, and a user name could pass for the host.
+fn is_web_url(text: &str) -> bool {
+    let Some(("http" | "https", rest)) = text.split_once("://") else { return false };
+    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    !host.is_empty() && !host.contains('@') && !text.contains(char::is_whitespace)
 }
 
 impl Page {
-    fn texts(&self) -> [(&'static str, &String); 4] {
-        [("title", &self.title), ("text", &self.text), ("notice", &self.notice), ("group_by", &self.group_by)]
+    fn texts(&self) -> [(&'static str, &str); 5] {
+        [
+            ("title", self.title.as_str()),
+            ("text", self.text.as_str()),
+            ("notice", self.notice.as_str()),
+            ("group_by", self.group_by.as_str()),
+            ("link", self.link.as_deref().unwrap_or_default()),
+        ]
     }
 
     fn check(&self) -> Result<(), Rejection> {
@@ -58,6 +84,12 @@ impl Page {
         plain::check_chars(&self.title, TITLE_CHARS).map_err(|error| invalid("title", &error))?;
         for (name, text, longest) in [("text", &self.text, TEXT_CHARS), ("notice", &self.notice, NOTICE_CHARS)] {
             plain::check_chars(&text.replace('\n', " "), longest).map_err(|error| invalid(name, &error))?;
+        }
+        if let Some(link) = &self.link {
+            plain::check_chars(link, LINK_CHARS).map_err(|error| invalid("link", &error))?;
+            if !is_web_url(link) {
+                return Err(invalid("link", &"expected a URL such as https://example.org/mirrors"));
+            }
         }
         if self.group_by.is_empty() {
             return Ok(());
@@ -78,12 +110,14 @@ impl State {
             new.as_ref().map_or_else(|| old.clone(), |new| new.replace("\r\n", "\n").trim().into())
         };
         let notice = new_or(&change.notice, &before.notice);
+        let link = new_or(&change.link, &before.link.clone().unwrap_or_default());
         let page = Page {
             title: new_or(&change.title, &before.title),
             text: new_or(&change.text, &before.text),
             notice_ms: if notice == before.notice { before.notice_ms } else { decision.now_ms },
             notice,
             group_by: new_or(&change.group_by, &before.group_by),
+            link: Some(link).filter(|link| !link.is_empty()),
         };
         page.check()?;
         let mut count = 0;
@@ -123,5 +157,20 @@ mod tests {
         }
         let cleared = set(PageChange { notice: text(""), ..PageChange::default() }).unwrap();
         assert_eq!((cleared.title.as_str(), cleared.notice.as_str()), ("Mirrors", ""));
+    }
+
+    #[test]
+    fn a_link_is_a_web_url_and_needs_level_eight() {
+        let link =
+            |url: &str| Operation::SetPage(PageChange { link: Some(url.into()), ..PageChange::default() }.into());
+        let mut world = World::at_level(FeatureLevel::SEVEN, Settings::default(), &[]);
+        world.operate("", link("https://example.org")).reply.unwrap_err();
+        world.raise_level(FeatureLevel::EIGHT);
+        world.operate("", link("https://example.org/@team?a#b")).reply.unwrap();
+        for invalid in ["example.org", "javascript://a", "https:///a", "https://a.org@b.org", "http://a b"] {
+            assert!(matches!(world.operate("", link(invalid)).reply, Err(Rejection::Malformed { .. })), "{invalid}");
+        }
+        world.operate("", link("")).reply.unwrap();
+        assert_eq!(world.state.meta.page, None);
     }
 }

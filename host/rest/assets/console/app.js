@@ -5,13 +5,13 @@ import { startLive, status } from "./lib/live.js";
 import { filterRenderedTexts } from "./lib/plain.js";
 import { useResource } from "./lib/resource.js";
 import { pageTitle, route } from "./lib/router.js";
-import { isOwnOnly, session } from "./lib/session.js";
+import { isLocked, isOwnOnly, session } from "./lib/session.js";
 import { useStore } from "./lib/store.js";
 import { Loaded, Notice, Page } from "./parts/basics.js";
 import { Shell } from "./parts/shell.js";
 
 // `screen` and `detail` are files in `screens`. `detail` shows one item, as in `#/nodes/KEY`.
-// A section with `isListed` is in the navigation only if that function accepts the session.
+// A section with `isOffered` is in the navigation only if that function accepts the session.
 // `parts/navigation.js` describes `group` and `bar`.
 const RECORDS = { path: "records", title: "Records", screen: "records", detail: "record" };
 const isSignedIn = (who) => who?.role;
@@ -21,8 +21,8 @@ const SECTIONS = {
     ...group("Watch", [
       { path: "", title: "Status", screen: "status", bar: "always" },
       { path: "nodes", title: "Nodes", screen: "nodes", detail: "node", bar: "always" },
-      { path: "activity", title: "Activity", screen: "activity", bar: "always" },
-      { path: "pool", title: "Pool", screen: "pool", bar: "operators" },
+      { path: "outages", title: "Outages", screen: "outages", bar: "always" },
+      { path: "activity", title: "Activity", screen: "activity", bar: "wide" },
       { path: "lists", title: "Lists", screen: "lists" },
       { path: "supers", title: "Supers", screen: "group" },
       RECORDS,
@@ -40,8 +40,8 @@ const SECTIONS = {
       { path: "changes", title: "Changes", screen: "changes", bar: "operators" },
     ]),
     ...group("Access", [
-      { path: "invitations", title: "Invitations", screen: "invitations", isListed: isSignedIn },
-      { path: "operators", title: "Operators", screen: "operators", isListed: isSignedIn },
+      { path: "invitations", title: "Invitations", screen: "invitations", isOffered: isSignedIn },
+      { path: "operators", title: "Operators", screen: "operators", isOffered: isSignedIn },
     ]),
   ],
   follower: [{ path: "", title: "My node", screen: "follower" }, RECORDS],
@@ -49,7 +49,7 @@ const SECTIONS = {
   bootstrap: [{ path: "", title: "Directory", screen: "bootstrap" }],
 };
 /** The screens that an owner's token can read in a private network. */
-const OWN_SCREENS = ["my-nodes", "nodes", "node"];
+const OWN_SCREENS = ["my-nodes", "nodes", "node", "outages"];
 
 function Screen({ file, ...props }) {
   const module = useResource(file, { load: () => import(`./screens/${file}.js`), gapMs: Infinity });
@@ -72,14 +72,16 @@ function App({ role, name }) {
   const node = useStore(status);
   const cluster = node.data?.cluster;
   const who = useStore(session);
+  const hasPage = role === "super" && who && !isLocked(who) && !isOwnOnly(who);
+  const page = useResource(hasPage ? "v1/page" : null, { gapMs: 5_000 });
   const start = isOwnOnly(who) ? "my-nodes" : "";
   const section = SECTIONS[role].find((section) => section.path === (path || start));
   const file = item ? section?.detail : section?.screen;
   // Visitors of a network need not know which of its supers answers them.
   const shownName = role === "super" && !who?.role ? "" : name || role;
-  const title = [node.error && "Offline", useStore(pageTitle) || section?.title, shownName, "pingward"];
+  const title = [node.error && "Offline", useStore(pageTitle) || section?.title, shownName, page.data?.title ?? "pingward"];
   useEffect(() => {
-    document.title = title.filter(Boolean).join(" · ");
+    document.title = [...new Set(title)].filter(Boolean).join(" · ");
   }, title);
   function content() {
     if (!file) return html`<${Page} title="Not found"><p>A ${role} has no such screen. <a href="#/">Go to the first one.</a></p><//>`;
@@ -89,9 +91,9 @@ function App({ role, name }) {
       <//>`;
     }
     // The key discards a screen's data when the cluster is restored or created again.
-    return html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} />`;
+    return html`<${Screen} key=${`${cluster}/${file}/${item}`} file=${file} item=${item} query=${query} page=${page} />`;
   }
-  return html`<${Shell} role=${role} name=${shownName} sections=${SECTIONS[role]} current=${section}>${content()}<//>`;
+  return html`<${Shell} role=${role} name=${shownName} page=${page.data} sections=${SECTIONS[role]} current=${section}>${content()}<//>`;
 }
 
 const root = document.getElementById("app");

@@ -1,5 +1,7 @@
 //! The texts of the network's first page.
 
+pub mod uptimes;
+
 use api::problem::Problem;
 use api::view::{PageBody, PageView};
 use axum::extract::State;

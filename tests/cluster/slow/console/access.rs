@@ -183,7 +183,8 @@ fn an_operator_expels_and_is_revoked(tab: &mut Tab, network: &Network) {
     switch_to(tab, &network.operator);
     tab.click("button", "Expel…");
     tab.confirm("Only an admin can take it back", "it left the consortium");
-    tab.see(".notice", "An operator has expelled this node");
+    tab.see(".notice", "it left the consortium");
+    tab.see(".stat", "Stateexpelled");
     tab.wait_for(&format!("{ACTIONS} === ''"));
     tab.open(&network.site.api, "changes");
     tab.see("tr", "ottoon super-1it left the consortium");

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use cluster::kit::{Process, Site, WebServer, get, start_super, until, wait_until_paid};
 
 use super::tab::Tab;
-use super::{MARKUP, ROW, admin_token, api_of, node_field};
+use super::{MARKUP, NAMES, ROW, admin_token, api_of, node_field};
 
 const STALE: &str = "3 days behind, limit 6 h";
 
@@ -35,7 +35,7 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.sign_in(&admin_token(&site.folder.join("data")));
     tab.see(".setting a", "Choose a check first");
     tab.wait_for("!document.querySelector('.setting button')");
-    tab.click("header nav a", "Pool");
+    tab.open(&site.api, "pool");
     tab.click(".notice a", "Set up checks");
 
     tab.click(".steps button", "Choose…");
@@ -79,20 +79,20 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
 pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut Process) {
     tab.open(api, "");
     tab.see(".stat", "checks: enforce");
-    tab.click("header nav a", "Pool");
-    tab.see("td", "follower-3");
+    tab.click(".stat a", "In the pool");
+    tab.see(ROW, "follower-3");
     demo.type_line("break follower-3");
-    tab.wait_for("[...document.querySelectorAll('[data-label=Node]')].map(e => e.textContent).join() === 'follower-1,follower-2'");
-    tab.click("a", "Show the reasons");
+    tab.wait_for(&format!("{NAMES}.sort().join() === 'follower-1,follower-2'"));
+    tab.open(api, "nodes?sort=check");
     tab.see("[aria-rowindex='2']", STALE);
-    tab.see("[aria-rowindex='2']", "check failed");
+    tab.see("[aria-rowindex='2'] .badge", "down");
     tab.click(&format!("{ROW} a"), "follower-3");
     tab.unfold("Latest rounds");
     tab.unfold("Service");
     let reason_and_round_are_shown = |tab: &mut Tab| {
         tab.see(".notice", STALE);
         tab.see("tr:has([data-label=Duration])", &format!("super-1failed{STALE}"));
-        tab.see(".strip [data-is='check failed']", "");
+        tab.see(".strip [data-is=down]", "");
     };
     reason_and_round_are_shown(tab);
     tab.see(".facts", "In the poolno");
@@ -135,12 +135,12 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.confirm("It replaces check-http", "a mistake");
 
     tab.open(api, "");
-    tab.see(".notice", "listed services fail together");
+    tab.see(".notice", "fail together");
     tab.click(".notice a", "Show the reasons");
     tab.see(ROW, MARKUP);
     tab.open(api, "pool");
-    tab.see(".notice", "This list is old");
-    tab.see("td", "follower-1");
+    tab.see(".notice", "The pool is old");
+    tab.see(ROW, "follower-1");
 
     tab.open(api, "policies/check");
     tab.click("button", "Roll back…");

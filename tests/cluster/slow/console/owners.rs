@@ -41,7 +41,7 @@ fn run_as_owner(follower: &Site, arguments: &[&str]) {
     follower.run_ok(&[arguments, &["--config", "node.toml"]].concat());
 }
 
-/// One step leads from the link in a message to the advice, and one from the node's own page to the evidence.
+/// One step leads from the link in a message to the advice, and two from the node's own page to the evidence.
 fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, process: Process) -> Process {
     process.kill();
     wait_for_standing(&site.api, "f-1", "warned");
@@ -58,10 +58,12 @@ fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, proces
     let process = follower.start();
     wait_for_standing(&site.api, "f-1", "good");
     tab.open(&follower.api, "");
-    tab.see(".notice", "Last incident: warned");
-    let link = tab.0.wait_for("document.querySelector('.notice.plain a').href").unwrap();
+    tab.see(".stat", "Stateup");
+    let link = tab.0.wait_for("document.querySelector('main a[href*=outages]').href").unwrap();
     tab.0.open(link.as_str().unwrap()).unwrap();
-    tab.see("#explanation", "The node was down");
+    tab.click("[data-label=From] a", "");
+    tab.see("h2", "Latest outages");
+    tab.see("#explanation", "Explanation of round");
     tab.wait_for("document.activeElement.id === 'explanation'");
     tab.assert_no_problems(&[]);
     process
@@ -270,6 +272,7 @@ fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
     tab.open(api, "");
     tab.see(".health .warn", "degraded: 2 of 4 nodes are up.");
     tab.see("h2", "2 nodes are not up");
+    tab.see(".outages [data-label=Nodes] a", "");
     tab.open(api, "activity");
     tab.see(".u-legend", "Up2Down or absent2Doubtful0Maintenance0Unknown0");
     tab.open(api, "nodes/f-3");

@@ -6,11 +6,10 @@ use cluster::kit::{Site, WebServer, request, start_super};
 use serde_json::{Value, json};
 
 use super::tab::Tab;
-use super::{MARKUP, ROW, admin_token};
+use super::{MARKUP, NAMES, ROW, admin_token};
 
 const CONFIG: &str = "[checks]\nmode = 'enforce'\ntimeout_ms = 250\nallow_networks = ['127.0.0.0/8']\n\
     [policy.check]\ncomponent = 'builtin:check-http'\nconfig = { contains = 'synced' }\n";
-const NAMES: &str = "[...document.querySelectorAll('[role=rowgroup] a')].map(e => e.textContent).sort().join()";
 
 #[test]
 fn console_shows_a_list_to_visitors() {
@@ -28,6 +27,8 @@ fn console_shows_a_list_to_visitors() {
     the_first_page_is_plain(&mut tab, &site.api);
     a_nodes_page_is_short(&mut tab);
     nodes_are_filtered(&mut tab, &site.api);
+    a_good_node_is_found_on_a_phone(&mut tab, &site.api);
+    outages_are_filtered(&mut tab, &site.api);
     tab.assert_no_problems(&[]);
 }
 
@@ -45,12 +46,13 @@ fn an_operator_writes_the_page(tab: &mut Tab, site: &Site) {
     tab.click("header button", "Sign in");
     tab.sign_in(&admin_token(&site.folder.join("data")));
     tab.see("h2", "For operators");
-    tab.see(".stat", "Points issued");
+    tab.see(".stat", "In the pool");
     tab.see("header nav > a", "Policies");
     tab.click("button", "Edit this page…");
     tab.fill("[name=title]", &format!("Mirrors {MARKUP}"));
     tab.fill("[name=text]", &format!("Our mirrors.\n{MARKUP}"));
     tab.fill("[name=notice]", &format!("`Slow` {MARKUP}"));
+    tab.fill("[name=link]", "https://example.org/");
     tab.fill("[name=group_by]", "country");
     tab.press("Enter", "\r");
     tab.confirm("Group bycountry", "say who we are");
@@ -67,7 +69,10 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     tab.see(".health", "3 of 3 nodes are up");
     tab.see("h2", "1 node is not up");
     tab.see("tr", "bonnDEdown Failed its check: the body lacks");
-    tab.see(".groups .warn", "DE2 of 3 up");
+    tab.see(".groups li", "DE2 of 3 up");
+    tab.wait_for(
+        "/Nodes by country.*Outages in the last 24 hours.*not up/s.test(document.querySelector('main').innerText)",
+    );
     tab.see(".groups .good", "CH1 of 1 up");
     tab.see(".groups .good", MARKUP);
     tab.wait_for("!document.querySelector('main :is(img, b, code, button)')");
@@ -88,7 +93,8 @@ fn a_nodes_page_is_short(tab: &mut Tab) {
     tab.see(".notice", "bonn failed its check");
     tab.see(".advice", "");
     tab.see(".page-head", "on the list maincountry=DE");
-    tab.see(".stat", "until an owner claims this node");
+    tab.see(".outages", "so far");
+    tab.wait_for("!/points|earn/i.test(document.querySelector('main').innerText)");
     tab.see(".days", "");
     tab.wait_for("document.documentElement.scrollHeight <= 2 * innerHeight");
     tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
@@ -100,7 +106,7 @@ fn a_nodes_page_is_short(tab: &mut Tab) {
 }
 
 fn nodes_are_filtered(tab: &mut Tab, api: &str) {
-    let see_only = |tab: &mut Tab, names: &str| tab.wait_for(&format!("{NAMES} === '{names}'"));
+    let see_only = |tab: &mut Tab, names: &str| tab.wait_for(&format!("{NAMES}.sort().join() === '{names}'"));
     tab.open(api, "");
     tab.click(".groups a", "DE");
     see_only(tab, "basel,berlin,bonn");
@@ -115,4 +121,37 @@ fn nodes_are_filtered(tab: &mut Tab, api: &str) {
     tab.choose("[aria-label='Filter by label']", "country");
     tab.choose("[aria-label='Filter by country']", "CH");
     see_only(tab, "basel");
+}
+
+fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {
+    tab.use_phone();
+    tab.see_without_overflow(api, "nodes", ROW, "bonn");
+    tab.wait_for(&format!("{NAMES}[3] === 'bonn'"));
+    for (cell, text) in [("url] a[href^=http", "/bonn"), ("state", "down"), ("uptime", "0 %"), ("check", "lacks")] {
+        tab.see(&format!("[aria-rowindex='5'] [data-column={cell}]"), text);
+    }
+    tab.see(".brand", &format!("Mirrors {MARKUP}"));
+    tab.wait_for("document.title.startsWith('Nodes · Mirrors')");
+    tab.see("footer [href='https://example.org/']", "example.org");
+    let other_scheme = "import('./console/parts/basics.js').then(({ urlLink }) => urlLink('ntp://example.org'))";
+    assert_eq!(tab.0.evaluate(other_scheme).unwrap(), "ntp://example.org", "only web URLs become links");
+
+    tab.open(api, "pool?class=0&q=basel,bonn");
+    tab.wait_for(&format!("{NAMES}.join() === 'basel'"));
+    tab.open(api, "nodes?label=country=CH&list=main");
+    tab.see("[href*='format=urls'][href*=CH][href*=main]", "Mirror list");
+    tab.wait_for(
+        r"fetch(document.querySelector('[href*=urls]').href).then(list => list.text())
+            .then(text => text.includes('/basel') && !text.includes('/berlin'))",
+    );
+}
+
+fn outages_are_filtered(tab: &mut Tab, api: &str) {
+    tab.see_without_overflow(api, "outages?label=country=DE&from=2001-01-01T00:00:00Z", "tr", "bonn");
+    tab.choose("[type=datetime-local]", "2002-01-01T12:00");
+    tab.wait_for("location.hash.includes('from=200') && !location.hash.includes('2001-01')");
+    tab.open(api, "outages?node=bonn&to=2001-01-01T00:00:00Z");
+    tab.see(".card", "No outage matches");
+    tab.click("a", "Show all outages");
+    tab.see("tr", "Failed its check: the body lacks");
 }

@@ -18,6 +18,7 @@ const PAGE: &str = "/v1/page";
 #[command(after_help = "Examples:
   pingward cluster page
   pingward cluster page --title \"Example Linux mirrors\" --group-by country
+  pingward cluster page --link https://www.example.org
   pingward cluster page --text \"$(cat introduction.txt)\"
   pingward cluster page --notice \"The origin is down; mirrors are behind.\"
   pingward cluster page --notice \"\"")]
@@ -34,6 +35,9 @@ pub struct Page {
     /// Group the nodes by the label with this key, such as `country`
     #[arg(long, value_name = "KEY")]
     group_by: Option<String>,
+    /// Link to your project's site from every screen
+    #[arg(long, value_name = "URL")]
+    link: Option<String>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
@@ -43,11 +47,11 @@ pub struct Page {
 
 impl Page {
     pub async fn run(self) -> Result<(), Failure> {
-        let Self { title, text, notice, group_by, reason, connection } = self;
-        let answer = if [&title, &text, &notice, &group_by].iter().all(|option| option.is_none()) {
+        let Self { title, text, notice, group_by, link, reason, connection } = self;
+        let answer = if [&title, &text, &notice, &group_by, &link].iter().all(|option| option.is_none()) {
             connection.api()?.get(PAGE).await?
         } else {
-            let body = PageBody { title, text, notice, group_by, reason };
+            let body = PageBody { title, text, notice, group_by, link, reason };
             connection.operator_api()?.send(Method::PUT, PAGE, &body).await?
         };
         connection.output.show(&answer, page_text)
@@ -62,6 +66,7 @@ fn page_text(page: &PageView) -> String {
     }
     rows.extend(page.notice_ms.map(|ms| ("notice from", time(ms))));
     rows.push(("group by", field(&page.group_by)));
+    rows.push(("link", field(&page.link)));
     pairs(&rows)
 }
 
@@ -82,6 +87,7 @@ text      One.
           notice  Two.
 notice    -
 group by  -
+link      -
 ",
         );
     }

@@ -98,3 +98,26 @@ async fn a_new_cluster_describes_its_settings_keys_and_records() {
     let empty = json!({ "waiting": 0, "sealed_per_second": 0.0, "examined": 0, "refusals": [] });
     assert_eq!(rig.read("/v1/records/summary").await, empty);
 }
+
+#[tokio::test]
+async fn the_console_has_a_tone_for_each_state_in_the_order_of_the_api() {
+    let rig = Rig::new().await;
+    let source = rig.get("/console/lib/states.js").await.text;
+    let table = source.lines().skip_while(|line| !line.contains("STATE_TONES = {")).skip(1);
+    let states: Vec<_> = table.map_while(|line| Some(line.trim().split_once(':')?.0)).collect();
+    assert_eq!(json!(states), rig.get("/openapi.json").await.json()["components"]["schemas"]["NodeState"]["enum"]);
+}
+
+#[tokio::test]
+async fn the_table_has_the_uptimes_of_the_daily_bars_also_after_an_excused_outage() {
+    let mut rig = Rig::new().await.with_followers(5).await;
+    for down in [&[][..], &[1], &[], &[1, 2, 3, 4], &[]] {
+        rig.settle(down).await;
+    }
+    let uptimes = rig.read("/v1/page/uptimes").await["uptimes"].take();
+    for number in 1..=5 {
+        let node = key(number).id().to_string();
+        assert_eq!(uptimes[&node], rig.read(&format!("/v1/nodes/{node}/days")).await["total"]["percent"]);
+        assert_eq!(uptimes[&node].as_f64().unwrap() < 100.0, number < 5, "follower-{number}");
+    }
+}

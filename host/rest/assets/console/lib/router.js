@@ -2,7 +2,14 @@
 
 import { createStore } from "./store.js";
 
+/** Links to `#/pool` lead to the pool's nodes in the table of all nodes. */
+function redirect() {
+  const [place, search] = location.hash.split("?");
+  if (/^#\/pool\/?$/.test(place)) history.replaceState(null, "", `#/nodes?state=in-pool${search ? `&${search}` : ""}`);
+}
+
 function parse() {
+  redirect();
   const [place, search] = location.hash.split("?");
   const [, path = "", item = ""] = place.split("/");
   // The item becomes part of a request's path, so it has only the characters of keys, digests and names.

@@ -6,7 +6,7 @@ import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
 import { nodeLink } from "./basics.js";
 import { actionButton } from "./dialog.js";
-import { causeOf } from "./incident.js";
+import { causeOf } from "./node-state.js";
 import { liftBan } from "./node-actions.js";
 import { History } from "./table.js";
 

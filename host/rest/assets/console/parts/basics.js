@@ -3,36 +3,32 @@
 import { html, useLayoutEffect, useState } from "../vendor/preact.js";
 import { NONE, capitalize, nodeName } from "../lib/format.js";
 import { pageTitle } from "../lib/router.js";
+import { STATE_TONES, stateWord } from "../lib/states.js";
 
+/** For words other than the states of nodes. */
 const TONES = {
-  good: ["good", "up", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted"],
+  good: ["good", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted"],
   warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
-  severe: ["suspended", "check failed"],
-  bad: ["banned", "expelled", "down", "absent", "failed", "refused", "disconnected"],
-  info: ["probation", "scheduled", "shadow", "staged", "planned", "maintenance"],
-  doubt: ["doubtful"],
+  bad: ["failed", "refused", "disconnected"],
+  info: ["probation", "scheduled", "shadow", "staged", "planned"],
 };
 export const STANDINGS = ["good", "probation", "warned", "suspended", "banned"];
-export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].includes(word)) ?? "plain";
+export const toneOf = (word) => Object.keys(TONES).find((tone) => TONES[tone].includes(word)) ?? STATE_TONES[word] ?? "plain";
 
 /** A state as a word, a shape and a colour. */
-export const badge = (word) => (word ? html`<span class="badge ${toneOf(word)}">${word}</span>` : NONE);
+export const badge = (word) => (word ? html`<span class="badge ${toneOf(word)}">${stateWord(word)}</span>` : NONE);
 export const connection = (isConnected) => badge(isConnected ? "connected" : "disconnected");
 export const nodeLink = (node) => html`<a class="nowrap" href="#/nodes/${node.node}">${nodeName(node)}</a>`;
 export const listLink = (name) => html`<a href="#/nodes?${new URLSearchParams({ list: name })}">${name}</a>`;
 export const labelLink = (key, value, text = `${key}=${value}`) =>
   html`<a href="#/nodes?${new URLSearchParams({ label: `${key}=${value}` })}">${text}</a>`;
-/** The words for a node that no longer belongs to the network. */
-export const ENDINGS = ["retired", "expelled", "dropped"];
-/** Such a node keeps its last standing, which no longer means anything. */
-export const standingOf = (node) =>
-  node.expelled ? "expelled" : node.retired ? "retired" : node.list?.dropped ? "dropped" : node.standing;
+/** A URL that somebody else has chosen. Only HTTP and HTTPS become links, and search engines give them no weight. */
+export const urlLink = (url, text = url) =>
+  /^https?:\/\//.test(url) ? html`<a href=${url} rel="nofollow noreferrer" title=${url}>${text}</a>` : (url ?? NONE);
+/** The link to the project's site, if the operator has set one. */
+export const siteLink = (page) => page?.link && urlLink(page.link, page.link.replace(/^https?:\/\/|\/$/g, ""));
 /** A label's value can be a list with commas. */
 export const labelValues = (text = "") => text.split(",").map((value) => value.trim()).filter(Boolean);
-const CONDITION_WORDS = { unobserved: "unknown", out: "absent" };
-/** A node, or one of its rounds, in one word. */
-export const conditionOf = ({ condition, observation }) =>
-  condition === "down" && observation === "failed_check" ? "check failed" : (CONDITION_WORDS[condition] ?? condition);
 const keepFlag = (part, at) => (at % 2 ? html`<span class="nowrap">${part}</span>` : part);
 /** A key or command, which one click selects. No line ends inside a flag. */
 export const code = (text) => text &&

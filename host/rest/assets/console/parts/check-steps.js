@@ -47,7 +47,7 @@ export function CheckSteps({ view, status }) {
     enforce: actionButton(setCheckMode("observe", "Only observe")),
   };
   const title = { off: "Checks are off", observe: "Checks are observed", enforce: "Checks are enforced" }[mode];
-  return html`<${Card} title=${title} actions=${html`<a href="#/pool">Pool</a><a href="#/settings?q=checks.">Settings</a>`}>
+  return html`<${Card} title=${title} actions=${html`<a href="#/nodes?state=in-pool">Pool</a><a href="#/settings?q=checks.">Settings</a>`}>
     <ol class="steps">
       <${Step} title="Choose a check" isDone=${view.active} action=${action && actionButton(action, "primary")}>${text}<//>
       <${Step} title="Observe" isDone=${mode !== "off"} action=${observe}>

@@ -5,9 +5,6 @@ import { NONE, roundTrip } from "../lib/format.js";
 import { Notice, badge } from "./basics.js";
 import { Table } from "./table.js";
 
-/** Replaces the presence `down` if an enforced check is the cause. */
-export const CHECK_FAILED = "check failed";
-
 export const MODE_EFFECTS = {
   observe: "Checks are observed: a failed check keeps a node out of the pool, but does not make it down.",
   enforce: "Checks are enforced: a node is up only if it passes a check.",
@@ -27,18 +24,13 @@ export const CheckTable = ({ checks, isListed }) => html`
   <${Table} rows=${checks.supers} columns=${COLUMNS} none="No super checked it in round ${checks.round}." />
   <p class="muted">As of round ${checks.round}. ${checks.excused ? EXCUSED : !isListed && MODE_EFFECTS[checks.mode]}</p>`;
 
-/** A notice if the checks failed, or if they all ran and none counts. `subject` begins the title. */
-export function checkNotice(checks, subject) {
+/** A notice if a node's checks did not pass, unless the cause of its state says so already. `subject` begins the title. */
+export function checkNotice({ checks, state_cause: cause }, subject) {
   const deciding = checks?.supers.find(({ outcome }) => outcome === checks.outcome);
-  if (!deciding || checks.outcome === "passed") return null;
+  if (!deciding || checks.outcome === "passed" || cause?.includes(deciding.text ?? "")) return null;
   if (checks.outcome === "unknown") {
     return html`<${Notice} tone="info" title="${subject} could not be checked" quote=${deciding.text}
       hint="This check counts neither for nor against the node." />`;
   }
-  const isEnforced = checks.mode === "enforce";
-  const hint = isEnforced
-    ? "While its checks fail, a node is not paid and can get strikes. It leaves the pool, unless most others fail too."
-    : "It leaves the pool, unless most others fail too. It is still up, because checks are not enforced.";
-  return html`<${Notice} tone=${isEnforced ? "bad" : "warn"} title="${subject} failed its check" quote=${deciding.text}
-    hint=${hint} />`;
+  return html`<${Notice} tone="warn" title="${subject} failed its check" quote=${deciding.text} />`;
 }

@@ -7,10 +7,9 @@ import { useResource } from "../lib/resource.js";
 import { route, setQuery } from "../lib/router.js";
 import { useStore } from "../lib/store.js";
 import { Card, Loaded, code, withCode } from "./basics.js";
-import { CHECK_FAILED } from "./checks.js";
 import { presenceMark } from "./strip.js";
 
-const RECENT = { up: "up", down: "down", failed: CHECK_FAILED, suspect: "doubtful", maintenance: "maintenance", out: "absent" };
+const RECENT = { up: "up", down: "down", failed: "down", suspect: "doubtful", maintenance: "maintenance", out: "absent" };
 
 const READS = /^pingward (explain|objections) /;
 
@@ -45,6 +44,8 @@ export function useExplanation(node, round) {
     objection?.status,
     maintenance?.status,
     address,
+    node.state,
+    node.outage?.round,
     node.cause?.kind,
     node.cause?.cure,
     node.ban?.over,
@@ -89,8 +90,8 @@ function Sections({ sections, recent, round, isOpen }) {
   const section = ({ kind, title, time_ms: ms, sentences }) => html`<div key=${kind} class="sentences">
     <h3>${title} ${ms && html`<span class="muted">${time(ms)}</span>`}</h3>${sentences.map(sentence)}
   </div>`;
-  // The node's page has the uptime already.
-  const summary = sections.filter(({ kind, evidence }) => !evidence && kind !== "uptime");
+  // The node's page has the uptime and the outages already.
+  const summary = sections.filter(({ kind, evidence }) => !evidence && !["uptime", "outages"].includes(kind));
   return html`<div class="stack">
     <div class="columns">${summary.map(section)}</div>
     <details open=${isOpen}>

@@ -3,9 +3,9 @@
 import { html } from "../vendor/preact.js";
 import { count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
+import { HEALTH_TONES } from "../lib/states.js";
 import { Loaded, Notice, Stat } from "./basics.js";
 
-const TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };
 const UNKNOWN = "The state of the network is unknown.";
 
 /** The API names the part of pingward that causes a doubt. A visitor needs to know only that there is one. */
@@ -31,22 +31,25 @@ export function Health({ summary, isPlain }) {
   // Old data cannot show that all is well.
   const notice = summary.error
     ? html`<${Notice} tone="plain" title=${UNKNOWN} />`
-    : html`<${Notice} tone=${isDoubtful ? "doubt" : TONES[state]} title=${text} hint=${caveat} />`;
+    : html`<${Notice} tone=${isDoubtful ? "doubt" : HEALTH_TONES[state]} title=${text} hint=${caveat} />`;
   return html`<section class="health" aria-label="Health">${notice}</section>`;
 }
 
-export function Figures({ status, health }) {
+export function Figures({ status, summary }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
   const checks = status.service_checks;
   return html`<div class="stats">
     ${
       checks &&
-      html`<${Stat} label=${html`<a href="#/pool">In the pool</a>`} value=${number(health?.pool)}
+      html`<${Stat} label=${html`<a href="#/nodes?state=in-pool">In the pool</a>`} value=${number(summary?.health.pool)}
       note="checks: ${checks.mode}${checks.last?.failed ? `, ${number(checks.last.failed)} failed` : ""}" />`
     }
     <${Stat} label="Round" value=${status.round} note=${status.settled_ms && `settled at ${time(status.settled_ms)}`} />
-    <${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
-      note=${round && `${number(round.issued)} in the last round`} />
+    ${
+      summary?.pays &&
+      html`<${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
+      note=${round && `${number(round.issued)} in the last round`} />`
+    }
   </div>`;
 }

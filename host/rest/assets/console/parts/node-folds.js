@@ -14,7 +14,7 @@ import { Embed } from "./days.js";
 import { actionButton } from "./dialog.js";
 import { Download } from "./download.js";
 import { Explanation, explain, explainButton } from "./explanation.js";
-import { causeOf } from "./incident.js";
+import { causeOf } from "./node-state.js";
 import { approveEndpoint, withdrawEndpoint } from "./node-actions.js";
 import { objectionList } from "./objection.js";
 import { Payments } from "./payments.js";
@@ -22,6 +22,8 @@ import { Strip } from "./strip.js";
 import { History } from "./table.js";
 
 const ROUNDS = 100;
+/** History has other names for two states. */
+const CONDITION_STATES = { unobserved: "unknown", out: "absent" };
 const POINTS = [{ label: "Points", color: "info", value: (round) => round.points ?? 0 }];
 
 const MOVE_COLUMNS = {
@@ -38,7 +40,11 @@ async function readRounds(path, known = []) {
   const rounds = newer && !newer.next ? [...known, ...newer.rounds] : (await get(`${path}/rounds`)).rounds;
   const { moves } = await get(`${path}/moves?limit=${2 * ROUNDS}`);
   const standingAfter = (round) => moves.findLast((move) => move.round <= round)?.to ?? moves[0]?.from;
-  return rounds.slice(-ROUNDS).map((round) => ({ ...round, standing: standingAfter(round.round) }));
+  return rounds.slice(-ROUNDS).map((round) => ({
+    ...round,
+    state: CONDITION_STATES[round.condition] ?? round.condition,
+    standing: standingAfter(round.round),
+  }));
 }
 
 function useRounds(node) {
@@ -72,13 +78,16 @@ function Service({ node, status }) {
   const facts = {
     Endpoint: node.endpoint ? html`${code(node.endpoint)} <span class="muted">${source}</span>` : missing,
     "Server name": code(node.server_name),
-    "In the pool": node.in_pool ? html`<a href="#/pool?q=${short(node.node)}">yes</a>` : "no",
+    "In the pool": node.in_pool ? html`<a href="#/nodes?state=in-pool&q=${short(node.node)}">yes</a>` : "no",
   };
   return html`
     ${(status.service_checks || node.endpoint) && html`<${Facts} of=${facts} />`}
     ${node.checks ? html`<${CheckTable} checks=${node.checks} isListed=${Boolean(node.list)} />` : noChecks(node, status)}
     <div class="actions">${actions}</div>`;
 }
+
+/** A listed node gets no points unless an owner claims it. */
+export const hasAccount = (node) => Boolean(!node.list || node.owner || node.earned || node.paid_out);
 
 function Earnings({ node }) {
   const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
@@ -146,7 +155,7 @@ export function Folds({ node, round, explanation, status }) {
       <${History} path="v1/nodes/${node.node}/moves" field="moves" columns=${MOVE_COLUMNS} none="History has no change of its standing." />
       ${!isOwnOnly(session.get()) && html`<p><a href="#/changes?node=${node.node}">In the change log</a></p>`}
     <//>
-    <${Fold} title="Earnings and payouts"><${Earnings} node=${node} /><//>
+    ${hasAccount(node) && html`<${Fold} title="Earnings and payouts"><${Earnings} node=${node} /><//>`}
     <${Fold} title="Embed a badge"><${Embed} node=${node} /><//>
     <${Fold} title="Keys and details"><${Details} node=${node} /><//>
   </div>`;

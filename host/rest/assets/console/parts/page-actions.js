@@ -5,7 +5,7 @@ import { Problem, send } from "../lib/api.js";
 import { Facts } from "./basics.js";
 import { ExactField } from "./fields.js";
 
-const NAMES = { title: "Title", text: "Text", notice: "Notice", group_by: "Group by" };
+const NAMES = { title: "Title", text: "Text", notice: "Notice", group_by: "Group by", link: "Link" };
 
 export const editPage = (page) => ({
   label: "Edit this page",
@@ -19,6 +19,7 @@ export const editPage = (page) => ({
       <textarea class="prose" name="text" rows="4" defaultValue=${page.text} />
     </label>
     <label>Notice about a current event<textarea class="prose" name="notice" rows="2" defaultValue=${page.notice} /></label>
+    <${ExactField} label="Link to your project's site" name="link" type="url" defaultValue=${page.link} />
     <${ExactField} label="Label by which nodes are grouped, such as country" name="group_by" defaultValue=${page.group_by} />`,
   async preview(values) {
     // Only changed fields are sent, so that a notice keeps its time, and other operators' changes of other fields stay.

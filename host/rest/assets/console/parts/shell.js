@@ -6,7 +6,7 @@ import { time } from "../lib/format.js";
 import { status, streaming } from "../lib/live.js";
 import { isLocked, isOwnOnly, session } from "../lib/session.js";
 import { createSavedStore, useStore } from "../lib/store.js";
-import { Notice, Select } from "./basics.js";
+import { Notice, Select, siteLink } from "./basics.js";
 import { Dialogs, openSignIn } from "./dialog.js";
 import { Navigation } from "./navigation.js";
 import { RejectionNotice, SignInPage, SignedIn } from "./sign-in.js";
@@ -38,7 +38,7 @@ function Staleness({ data, error, readMs, isSignedIn }) {
   return isCutOff && html`<${Notice} tone="warn" title="The data on this page may be old" hint=${hint} />`;
 }
 
-export function Shell({ role, name, sections, current, children }) {
+export function Shell({ role, name, page, sections, current, children }) {
   const node = useStore(status);
   const who = useStore(session);
   const locked = isLocked(who);
@@ -48,17 +48,17 @@ export function Shell({ role, name, sections, current, children }) {
     : html`
       <${RejectionNotice}>${signInButton}<button onClick=${() => rejection.set(null)}>Dismiss</button><//>
       <${Staleness} ...${node} isSignedIn=${Boolean(who?.role)} />${children}`;
-  const isListed = (section) =>
+  const isOffered = (section) =>
     section === current ||
-    (isOwnOnly(who) ? section.path === "my-nodes" : !section.isListed || section.isListed(who));
+    (isOwnOnly(who) ? section.path === "my-nodes" : !section.isOffered || section.isOffered(who));
   return html`
     <header>
       <button class="skip" onClick=${() => document.querySelector("main").focus()}>Skip to content</button>
       <a class="brand" href="#/">
         <img src=${new URL("console/icon.svg", ROOT).href} alt="" width="28" height="28" />
-        <span><strong>pingward</strong><small>${name}</small></span>
+        <span><strong>${page?.title ?? "pingward"}</strong><small>${name}</small></span>
       </a>
-      <${Navigation} sections=${locked ? [] : sections.filter(isListed)} current=${current} isSignedIn=${Boolean(who?.role)} />
+      <${Navigation} sections=${locked ? [] : sections.filter(isOffered)} current=${current} isSignedIn=${Boolean(who?.role)} />
       <div class="actions">
         ${!locked && !isOwnOnly(who) && html`<${ConnectionState} error=${node.error} />`}
         <${Select} label="Theme" value=${useStore(theme)} options=${THEMES} onChange=${theme.set} />
@@ -66,6 +66,8 @@ export function Shell({ role, name, sections, current, children }) {
       </div>
     </header>
     <main tabindex="-1" class=${node.error ? "offline" : ""}>${content}</main>
-    <footer><a href=${new URL("openapi.json", ROOT).href}>Description of the API</a></footer>
+    <footer>
+      <div class="inline-list">${siteLink(page)}<a href=${new URL("openapi.json", ROOT).href}>Description of the API</a></div>
+    </footer>
     <${Dialogs} />`;
 }

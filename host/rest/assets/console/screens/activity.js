@@ -50,13 +50,14 @@ export default function Activity({ status, query }) {
   const about = status.cluster
     ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}${closed}`
     : "Not in a cluster yet";
+  const hasPoints = summary.data?.pays || series.data?.buckets.some((bucket) => bucket.issued !== 0);
   const legend = html`<div class="legend"><span><i class="shade"></i>suspect rounds</span></div>`;
   return html`<${Page} title="Activity" about=${about}>
     <${Health} summary=${summary} />
     <${Attention} status=${status} />
-    <${Figures} status=${status} health=${summary.data?.health} />
+    <${Figures} status=${status} summary=${summary.data} />
     <${Card} title="Nodes per round" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
-    <${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>
+    ${hasPoints && html`<${Card} title="Points issued per round">${chart([meanLine("Points", "info", "issued")], 150)}<//>`}
     <${Card} title="Bans"><${Bans} status=${status} /><//>
   <//>`;
 }

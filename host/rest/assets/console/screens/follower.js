@@ -5,10 +5,11 @@ import { request } from "../lib/api.js";
 import { readEvents } from "../lib/event-stream.js";
 import { capitalize, duration, nodeName, number, policyName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
+import { hasLeft } from "../lib/states.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf, withCode } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
-import { incidentNotice, maintenanceNotice } from "../parts/incident.js";
+import { StateStat, maintenanceNotice, stateTitle } from "../parts/node-state.js";
 import { storageNotice } from "../parts/record-list.js";
 import { Strip } from "../parts/strip.js";
 
@@ -18,10 +19,10 @@ const POINTS = [
   { label: "Wallet", color: "good", value: (round) => round.wallet },
 ];
 const STANDING_TEXTS = {
-  warned: ["Your node has been warned", "The warning itself costs no points. Check its connection and its load."],
-  probation: ["Your node is on probation", "It is paid. Keep it running to return to good standing."],
-  suspended: ["Your node is suspended", "It earns nothing. Keep it running, so that it can recover."],
-  banned: ["Your node is banned", "It earns nothing. Keep it running: it reconnects when the ban is over."],
+  warned: ["Your node has been warned", "Check its connection and its load."],
+  probation: ["Your node is on probation", "Keep it running to return to good standing."],
+  suspended: ["Your node is suspended", "Keep it running, so that it can recover."],
+  banned: ["Your node is banned", "Keep it running: it reconnects when the ban is over."],
 };
 const COMMANDS = {
   "Ask why": code("pingward explain --config node.toml"),
@@ -34,12 +35,6 @@ const COMMANDS = {
 const NOT_ADMITTED = ["not_invited", "unknown_invitation", "used_invitation"];
 const KEY_REFUSED = ["expelled", "key_replaced"];
 
-const isDownByCheck = ({ checks }) => checks?.mode === "enforce" && checks.outcome === "failed";
-
-/** A failed check is shown as such, also if it was excused. */
-const factsOf = (event) =>
-  isDownByCheck(event) ? { condition: "down", observation: "failed_check" } : { condition: event.presence ?? "unobserved" };
-
 /** A link to a screen of the super; null unless a super has announced a web address. */
 const superLink = ({ super_url: url }, screen, text) =>
   /^https?:\/\//.test(url) ? html`<a href="${url.replace(/\/$/, "")}/#/${screen}">${text}</a>` : null;
@@ -48,10 +43,10 @@ const superLink = ({ super_url: url }, screen, text) =>
 async function readRounds(path) {
   const reported = [];
   for await (const { data } of readEvents(await request(path))) if (data.round) reported.push(data);
-  const byRound = new Map(reported.map((event) => [event.round, { ...event, ...factsOf(event) }]));
+  const byRound = new Map(reported.map((event) => [event.round, { ...event, state: event.state ?? "unknown" }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
-  return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round, condition: "unobserved" });
+  return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round, state: "unknown" });
 }
 
 function admissionNotice({ node, refused }) {
@@ -63,21 +58,22 @@ function admissionNotice({ node, refused }) {
 }
 
 function Problems({ status }) {
-  const { standing, refused, clock_off_ms: offMs } = status;
+  const { state, standing, refused, clock_off_ms: offMs } = status;
   // The standing and the checks are from before the refusal, so their advice would mislead.
   if ([...NOT_ADMITTED, ...KEY_REFUSED].includes(refused?.code)) return admissionNotice(status);
   const isUnhealthy = status.health?.ok === false;
-  const [title, usualAdvice] = STANDING_TEXTS[standing] ?? [];
-  const advice = isUnhealthy || isDownByCheck(status) ? "Repair your service, and keep the node running." : usualAdvice;
+  const [standingTitle, usualAdvice = ""] = (!hasLeft(status) && STANDING_TEXTS[standing]) || [];
+  const advice = isUnhealthy || status.checks?.outcome === "failed" ? "Repair your service, and keep the node running." : usualAdvice;
+  const [tone, title] = state && state !== "up" ? [toneOf(state), stateTitle("Your node", status)] : [toneOf(standing), standingTitle];
   const back = status.earliest_return ? ` It can return at about ${time(status.earliest_return)}.` : "";
   const isConnected = status.connected_to.length > 0;
   const notices = [
     isUnhealthy &&
       html`<${Notice} tone="bad" title="Your node answers no pings, because its health command does not pass"
       quote=${status.health.why} hint=${"The node answers again as soon as `follower.health_command` succeeds."} />`,
-    checkNotice(status.checks, "Your service"),
+    checkNotice(status, "Your service"),
     title &&
-      html`<${Notice} tone=${toneOf(standing)} title=${title} quote=${status.reason} hint=${advice + back}>
+      html`<${Notice} tone=${tone} title=${title} quote=${standingTitle && status.reason} hint=${advice + back}>
       ${superLink(status, `nodes/${status.node}`, "Show why, and what to do")}
     <//>`,
     refused &&
@@ -89,11 +85,6 @@ function Problems({ status }) {
       standing !== "banned" &&
       html`<${Notice} tone="bad" title="Your node is not connected to a super" quote=${status.failed}
       hint=${"Check the network, and `cluster.supers` in its config. The figures below may be old."} />`,
-    isConnected &&
-      status.presence === "down" &&
-      !isUnhealthy &&
-      !isDownByCheck(status) &&
-      html`<${Notice} tone="warn" title="Your node missed the last round">${superLink(status, `nodes/${status.node}`, "Show why")}<//>`,
     status.warning && html`<${Notice} tone="warn" title=${capitalize(status.warning)} />`,
     offMs &&
       html`<${Notice} tone="warn" title="The clock differs from the super's by ${duration(Math.abs(offMs))}"
@@ -101,7 +92,7 @@ function Problems({ status }) {
     storageNotice(status),
   ].filter(Boolean);
   if (notices.length > 0) return notices;
-  return standing
+  return state
     ? html`<${Notice} tone="good" title="Your node is doing well" />`
     : html`<${Notice} tone="info" title="Your node is connected, and waits for its first round" />`;
 }
@@ -135,17 +126,17 @@ export default function Follower({ status }) {
     Version: status.version,
     "Running for": duration(status.uptime_ms),
   };
-  const incident = status.last_incident;
+  const standing = !hasLeft(status) && !["good", status.state].includes(status.standing) && status.standing;
   const links = [
     superLink(status, `nodes/${status.node}`, "Its page on the super"),
+    superLink(status, `outages?node=${status.node}`, "Its outages"),
     superLink(status, `my-nodes?keys=${status.node}`, "Earnings by day and month"),
   ];
   return html`<${Page} title=${nodeName(status)} about=${code(status.node)} actions=${links}>
     <${Problems} status=${status} />
-    ${incidentNotice(status.standing, incident, incident && superLink(status, `nodes/${status.node}?round=${incident.round}`, "Show why"))}
     ${maintenanceNotice(status.maintenance)}
     <div class="stats">
-      <${Stat} label="Standing" value=${badge(status.standing)} note=${status.round > 0 && `after round ${status.round}`} />
+      <${StateStat} node=${status} notes=${[standing, status.round > 0 && `after round ${status.round}`]} />
       <${Stat} label="Balance today" value=${number(status.earned)} note="points" />
       <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
     </div>

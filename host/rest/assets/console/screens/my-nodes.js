@@ -7,21 +7,9 @@ import { MAX_KEYS } from "../lib/node-list.js";
 import { PERIODS, ZONES, readPeriod } from "../lib/periods.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
+import { hasLeft } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
-import {
-  Card,
-  Loaded,
-  Notice,
-  Page,
-  Select,
-  Stat,
-  badge,
-  code,
-  conditionOf,
-  nodeLink,
-  standingOf,
-  withCode,
-} from "../parts/basics.js";
+import { Card, Loaded, Notice, Page, Select, Stat, badge, code, nodeLink, withCode } from "../parts/basics.js";
 import { BarChart } from "../parts/chart.js";
 import { uptimeNote } from "../parts/days.js";
 import { Download } from "../parts/download.js";
@@ -65,8 +53,8 @@ function NodeTable({ earnings, states, onRemove }) {
     html`<button class="link" aria-label="Remove ${nodeName(row)}" onClick=${() => onRemove(row.node)}>Remove</button>`;
   const columns = {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
-    State: (row) => badge(state(row) && conditionOf(state(row))),
-    Standing: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row) && standingOf(state(row))),
+    State: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row)?.state),
+    Standing: (row) => badge(state(row) && !hasLeft(state(row)) && state(row).standing),
     ...(earnings.nodes.length <= MAX_SHARES && {
       [UPTIME]: (row) => (state(row) ? html`<${Uptime} node=${row.node} />` : NONE),
     }),
@@ -107,12 +95,12 @@ function PeriodTable({ earnings }) {
 function Report({ earnings, selection, period, path, onRemove }) {
   const { nodes, periods, total, payouts, notes, status } = earnings;
   const filter = selection.owner ? encodeSelection(selection) : `keys=${nodes.map(({ node }) => node)}`;
-  const listed = useResource(
+  const views = useResource(
     nodes.length > 0 && (selection.owner || nodes.length <= MAX_KEYS) ? `v1/nodes?limit=1000&${filter}` : null,
   ).data?.nodes;
-  const states = new Map(listed?.map((node) => [node.node, node]));
-  const up = listed?.filter((node) => node.condition === "up").length;
-  const troubled = listed?.filter((node) => !["good", "retired", "dropped"].includes(standingOf(node))).length;
+  const states = new Map(views?.map((node) => [node.node, node]));
+  const up = views?.filter((node) => node.condition === "up").length;
+  const troubled = views?.filter((node) => !hasLeft(node) && node.standing !== "good").length;
   const span = [...new Set([period.from, period.to])];
   const csv = html`<${Download} path="${path}&format=csv" name="earnings-${span.join("-to-")}.csv">Download as CSV<//>`;
   const isDoubtful = ["approximate", "incomplete"].includes(status);

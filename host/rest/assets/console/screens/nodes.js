@@ -1,102 +1,30 @@
-// The table of all nodes. Only the rows in view are in the document.
+// All nodes, the best ones first, with filters and the mirror list of the selection.
 
-import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
-import { NONE, compareTexts, count, nodeName, number, percent, roundTrip, short, splitList, time } from "../lib/format.js";
-import { reload, status } from "../lib/live.js";
-import { MAX_NODES, useFreshRows, useNodeList } from "../lib/node-list.js";
+import { html, useMemo } from "../vendor/preact.js";
+import { compareTexts, count, number, splitList, time } from "../lib/format.js";
+import { reload } from "../lib/live.js";
+import { MAX_NODES, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
-import { session } from "../lib/session.js";
+import { isOwnOnly, session } from "../lib/session.js";
+import { STATES, hasLeft, stateWord } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
-import {
-  ENDINGS,
-  Loaded,
-  Notice,
-  Page,
-  STANDINGS,
-  Search,
-  Select,
-  badge,
-  code,
-  conditionOf,
-  empty,
-  labelValues,
-  nodeLink,
-  standingOf,
-} from "../parts/basics.js";
+import { Failure, Loaded, Notice, Page, STANDINGS, Search, Select, code, empty, labelValues } from "../parts/basics.js";
+import { NodeTable, columnsOf, sortNodes } from "../parts/node-table.js";
+import { PoolFiles, PoolNotice, usePool } from "../parts/pool.js";
 
-/** The height of a row in `components.css`, px. */
-const ROW_HEIGHT = 40;
-/** Rows above and below the view. They also let the Tab key move through the whole table. */
-const SPARE_ROWS = 6;
 const ROLES = Object.entries({ "": "Nodes", super: "Supers", validator: "Validators", bootstrap: "Bootstrap nodes" });
-const OUTCOMES = ["failed", "unknown", "passed"];
+const STATE_OPTIONS = [
+  ["", "Any state"],
+  ["in-pool", "in the pool"],
+  ["not-up", "not up"],
+  ...STATES.map((state) => [state, stateWord(state)]),
+];
 
-const hasChecks = () => Boolean(status.get().data?.service_checks);
-
-function presenceOf(node) {
-  if (node.role !== "follower") return node.connected ? "up" : "down";
-  return conditionOf(node);
-}
-
-/** The filters by condition. `not-up` selects the nodes that the first page lists. */
-const CONDITIONS = {
-  up: (node) => presenceOf(node) === "up",
-  "not-up": (node) => !["up", "unknown"].includes(presenceOf(node)) && !ENDINGS.includes(standingOf(node)),
-};
-
-const labelsText = ({ labels = {} }) => Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" ");
-
-const field = (title, name, format, style) => ({
-  title,
-  style,
-  value: (node) => node[name],
-  cell: (node) => format(node[name]),
-});
-const COLUMNS = {
-  name: { title: "Node", style: "grows", value: nodeName, cell: nodeLink },
-  key: field("Key", "node", short, "wide mono optional"),
-  presence: { title: "State", value: presenceOf, cell: (node) => badge(presenceOf(node)) },
-  standing: {
-    title: "Standing",
-    style: "wide",
-    value: (node) => node.standing && STANDINGS.indexOf(standingOf(node)),
-    cell: (node) => badge(standingOf(node) === "banned" && node.ban_ended ? "ban ended" : standingOf(node)),
-  },
-  check: {
-    title: "Check",
-    style: "wide grows reason",
-    value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
-    cell: ({ check }) => html`<span title=${check?.text}>${badge(check?.outcome)} ${check?.text}</span>`,
-  },
-  labels: {
-    title: "Labels",
-    style: "wide grows",
-    value: (node) => labelsText(node) || null,
-    cell: (node) => html`<span title=${labelsText(node)}>${labelsText(node)}</span>`,
-  },
-  risk: field("Risk, 24 h", "down_24h_percent", percent, "wide number optional"),
-  rtt: field("Round trip", "rtt_us", roundTrip, "wide number optional"),
-  version: field("Version", "software", (text) => text ?? NONE, "wide number clipped"),
-};
-
-/** Leaves out the columns in which no node has a value, such as the round trip in a network of listed nodes. */
-function columnsOf(nodes) {
-  const hasValue = (name) => nodes.some((node) => COLUMNS[name].value(node) != null);
-  return Object.keys(COLUMNS).filter((name) => (name === "check" ? hasChecks() : hasValue(name)));
-}
-
-/** Nodes without a value come last in both directions. Equal nodes stay in their order. */
-function sortNodes(nodes, sort) {
-  const value = COLUMNS[sort.replace("-", "")]?.value ?? nodeName;
-  const direction = sort.startsWith("-") ? -1 : 1;
-  const compare = ([a], [b]) => {
-    if (a == null || b == null) return (a == null) - (b == null);
-    return direction * (typeof a === "string" ? compareTexts(a, b) : a - b);
-  };
-  return nodes
-    .map((node) => [value(node), node])
-    .sort(compare)
-    .map(([, node]) => node);
+function hasState(node, wanted) {
+  if (wanted === "in-pool") return node.in_pool;
+  // These are the nodes that the first page counts as not up.
+  if (wanted === "not-up") return !["up", "unobserved"].includes(node.condition) && !hasLeft(node);
+  return node.state === wanted;
 }
 
 /** `label` is `KEY` or `KEY=VALUE`. As in the API, capitals do not matter, and any item of a list matches. */
@@ -107,64 +35,23 @@ function hasLabel(node, label) {
   return values.some((value) => wanted.length === 0 || wanted.includes(value));
 }
 
-function filterNodes(nodes, { q = "", condition, standing, list, label }) {
+function filterNodes(nodes, { q = "", state, standing, list, label, class: wantedClass }, pool) {
+  const classes = new Map(wantedClass ? pool?.entries.map((entry) => [entry.node, String(entry.class)]) : []);
   const terms = splitList(q);
   const keysOf = (node) => [node.node, node.owner, node.next_key, ...node.former_keys.map(({ key }) => key)];
   const matches = (node, text) =>
     keysOf(node).some((key) => key?.startsWith(text)) ||
-    [node.name, node.ip, node.endpoint, node.software].some((field) => field?.toLowerCase().includes(text));
+    [node.name, node.ip, node.endpoint, node.url, node.software].some((field) => field?.toLowerCase().includes(text));
   const isFound = (node) => terms.length === 0 || terms.some((text) => matches(node, text));
   return nodes.filter(
     (node) =>
-      (!Object.hasOwn(CONDITIONS, condition) || CONDITIONS[condition](node)) &&
-      (!standing || standingOf(node) === standing) &&
+      (!state || hasState(node, state)) &&
+      (!standing || (hasLeft(node) ? node.state : node.standing) === standing) &&
+      (!wantedClass || classes.get(node.node) === wantedClass) &&
       (!list || node.list?.name === list) &&
       (!label || hasLabel(node, label)) &&
       isFound(node),
   );
-}
-
-function Heading({ name, sort }) {
-  const order = sort === name ? "ascending" : sort === `-${name}` ? "descending" : undefined;
-  return html`<div role="columnheader" class=${COLUMNS[name].style} aria-sort=${order}>
-    <button onClick=${() => setQuery({ sort: sort === name ? `-${name}` : name })}>${COLUMNS[name].title}</button>
-  </div>`;
-}
-
-function Row({ node, index, columns }) {
-  const build = () => html`
-    <div role="row" aria-rowindex=${index + 2} style=${{ top: `${index * ROW_HEIGHT}px` }}>
-      ${columns.map((name) => html`<div role="cell" class=${COLUMNS[name].style}>${COLUMNS[name].cell(node)}</div>`)}
-    </div>`;
-  // Scrolling builds only the rows that come into view. Nodes change in place, so their values are compared.
-  return useMemo(build, [index, columns.join(), ...Object.values(node)]);
-}
-
-/** A row keeps its element while it is in view. After a jump, the new rows reuse the elements of the old ones. */
-function useFirstKey(first, rowCount) {
-  const last = useRef({ first, key: 0 }).current;
-  if (Math.abs(first - last.first) < rowCount) last.key += first - last.first;
-  last.first = first;
-  return last.key;
-}
-
-function NodeTable({ rows, columns, total, sort, query }) {
-  const [topRow, setTopRow] = useState(0);
-  const scroller = useRef();
-  useLayoutEffect(() => void scroller.current.scrollTo(0, 0), [query]);
-  const first = Math.max(0, topRow - SPARE_ROWS);
-  const shown = rows.slice(first, topRow + Math.ceil(innerHeight / ROW_HEIGHT) + SPARE_ROWS);
-  useFreshRows(shown, total);
-  const firstKey = useFirstKey(first, shown.length);
-  const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} columns=${columns} />`;
-  return html`
-    <div class="node-table ${hasChecks() ? "has-checks" : ""}" ref=${scroller} role="table" aria-label="Nodes"
-      aria-rowcount=${rows.length + 1} tabindex="0" onScroll=${(event) => setTopRow(Math.floor(event.target.scrollTop / ROW_HEIGHT))}>
-      <div role="row" aria-rowindex="1">
-        ${columns.map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
-      </div>
-      <div role="rowgroup" style=${{ height: `${rows.length * ROW_HEIGHT}px` }}>${shown.map(row)}</div>
-    </div>`;
 }
 
 /** The selected word is an option even if no node has it, so that the filter shows why no node matches. */
@@ -194,28 +81,44 @@ function ListFilters({ nodes, list, label = "" }) {
     ${key && html`<${Filter} name=${key} value=${rest.join("=")} words=${values} onChange=${setValue} />`}`;
 }
 
-export default function Nodes({ query }) {
-  const { q = "", role = "", condition = "", owner = "", sort = "-standing" } = query;
+function ClassFilter({ pool, value }) {
+  const classes = useMemo(() => [...new Set(pool.entries.map((entry) => String(entry.class)))].sort(compareTexts), [pool]);
+  return (value || classes.length > 1) && html`<${Filter} name="class" value=${value} words=${classes} />`;
+}
+
+export default function Nodes({ status, query }) {
+  const { q = "", owner = "", sort = "state" } = query;
+  const role = query.role === "follower" ? "" : (query.role ?? "");
+  // Only members have a state. Older links name this filter `condition`.
+  const state = role ? "" : (query.state ?? query.condition ?? "");
+  const who = useStore(session);
+  const hasChecks = Boolean(status.service_checks);
   const list = useNodeList(owner);
-  const { data, version } = list;
-  const byName = useMemo(
-    () => sortNodes([...(data?.nodes.values() ?? [])].filter((node) => node.role === (role || "follower")), "name"),
-    [data, role],
-  );
-  const columns = useMemo(() => columnsOf(byName), [byName, hasChecks()]);
-  const rows = useMemo(() => sortNodes(filterNodes(byName, query), sort), [byName, version, query]);
-  const hasAddresses = useStore(session).shows_addresses;
+  const pool = usePool(state === "in-pool" && !isOwnOnly(who));
+  const { data } = list;
+  // This order decides between nodes that are equal in the chosen one.
+  const nodes = useMemo(() => {
+    const ofRole = [...(data?.nodes.values() ?? [])].filter((node) => node.role === (role || "follower"));
+    return sortNodes(sortNodes(ofRole, "name"), "-uptime");
+  }, [data, role]);
+  const columns = useMemo(() => columnsOf(nodes, hasChecks), [nodes, hasChecks]);
+  const rows = useMemo(() => sortNodes(filterNodes(nodes, { ...query, state }, pool.data), sort), [nodes, query, pool.data]);
   const actions = html`
-    <${Search} label=${hasAddresses ? "Names, keys, IPs or versions" : "Names, keys or versions"} value=${q} onInput=${(event) => setQuery({ q: event.target.value })} />
-    <${Select} label="Filter by state" value=${condition} onChange=${(condition) => setQuery({ condition })}
-      options=${[["", "Any state"], ["up", "up"], ["not-up", "not up"]]} />
-    <${Filter} name="standing" value=${query.standing} words=${[...STANDINGS, ...ENDINGS]} />
-    <${ListFilters} nodes=${byName} list=${query.list} label=${query.label} />
-    <${Select} label="Role" value=${role} options=${ROLES} onChange=${(role) => setQuery({ role })} />`;
+    <${Search} label=${who.shows_addresses ? "Name, URL, key, IP or version" : "Name, URL, key or version"} value=${q}
+      onInput=${(event) => setQuery({ q: event.target.value })} />
+    ${
+      !role &&
+      html`<${Select} label="Filter by state" value=${state} options=${STATE_OPTIONS}
+      onChange=${(state) => setQuery({ state, condition: "", class: "" })} />`
+    }
+    ${(who.role || query.standing) && html`<${Filter} name="standing" value=${query.standing} words=${STANDINGS} />`}
+    ${pool.data && html`<${ClassFilter} pool=${pool.data} value=${query.class} />`}
+    <${ListFilters} nodes=${nodes} list=${query.list} label=${query.label} />
+    <${Select} label="Role" value=${role} options=${ROLES} onChange=${(role) => setQuery({ role, class: "" })} />`;
   const age = data?.isLoading
     ? "loading more…"
     : html`as of ${time(data?.readMs)} · <button class="link" onClick=${reload}>Refresh</button>`;
-  const about = data && html`${number(rows.length)} of ${count(byName.length, "node")} · ${age}`;
+  const about = data && html`${number(rows.length)} of ${count(nodes.length, "node")} · ${age}`;
   return html`<${Page} title=${owner ? "Nodes of one owner" : "Nodes"} about=${about} actions=${actions}>
     ${
       owner &&
@@ -227,10 +130,12 @@ export default function Nodes({ query }) {
       html`<${Notice} tone="warn" title="This table has only the first ${number(MAX_NODES)} nodes"
       hint=${"`pingward nodes` finds the others."} />`
     }
+    ${pool.data ? html`<${PoolNotice} pool=${pool.data} />` : html`<${Failure} error=${pool.error} />`}
+    ${hasChecks && !role && !owner && html`<${PoolFiles} query=${query} hasAllFormats=${state === "in-pool"} />`}
     <${Loaded} from=${list}>
       ${() =>
         rows.length > 0
-          ? html`<${NodeTable} rows=${rows} columns=${columns} total=${byName.length} sort=${sort} query=${query} />`
+          ? html`<${NodeTable} rows=${rows} columns=${columns} total=${nodes.length} sort=${sort} query=${query} />`
           : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
     <//>
   <//>`;

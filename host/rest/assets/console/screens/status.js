@@ -1,67 +1,61 @@
 // The first page. It is for visitors, so its texts need no knowledge of pingward.
 
-import { html, useState } from "../vendor/preact.js";
+import { html } from "../vendor/preact.js";
 import { NONE, capitalize, count, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
+import { HEALTH_TONES } from "../lib/states.js";
 import { Attention } from "../parts/attention.js";
-import { Card, Loaded, Notice, Page, badge, conditionOf, labelLink, nodeLink } from "../parts/basics.js";
+import { Card, Loaded, Notice, Page, badge, labelLink, nodeLink, siteLink } from "../parts/basics.js";
 import { NetworkDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Figures, Health } from "../parts/health.js";
+import { RecentOutages } from "../parts/outages.js";
 import { editPage } from "../parts/page-actions.js";
 import { Table } from "../parts/table.js";
 
-/** More groups appear after a click. */
-const FIRST_GROUPS = 24;
+/** A link leads to the other nodes that are not up. */
+const SHOWN_NODES = 10;
 
-function NotUp({ not_up: nodes, not_up_total: total, group_by: label }) {
+function NotUp({ not_up: notUp, not_up_total: total, group_by: label }) {
+  const nodes = notUp.slice(0, SHOWN_NODES);
   // A label can have the name of another column.
-  const heading = ["node", "cause"].includes(label) ? `Label ${label}` : capitalize(label ?? "");
+  const heading = ["node", "cause", "since"].includes(label) ? `Label ${label}` : capitalize(label ?? "");
   const columns = {
     Node: nodeLink,
     ...(label && { [heading]: (node) => node.group ?? NONE }),
-    Cause: (node) => html`${badge(node.banned ? "banned" : conditionOf(node))} ${node.cause && capitalize(node.cause)}`,
-    "Last up": ({ last_served_ms: ms }) => html`<span class="nowrap">${ms ? time(ms) : "never"}</span>`,
+    Cause: (node) => html`${badge(node.state)} ${capitalize(node.state_cause ?? "")}`,
+    Since: (node) => html`<span class="nowrap">${time(node.state_since_ms)}</span>`,
   };
   return html`<${Card} title="${count(total, "node is", "nodes are")} not up">
     <div class="not-up"><${Table} rows=${nodes} columns=${columns} essential=${["Node", "Cause"]} rowKey=${(node) => node.node} /></div>
-    ${total > nodes.length && html`<p><a href="#/nodes?condition=not-up">Show all ${number(total)}</a></p>`}
+    ${total > nodes.length && html`<p><a href="#/nodes?state=not-up">Show all ${number(total)}</a></p>`}
   <//>`;
 }
 
 const sum = (conditions) => Object.values(conditions).reduce((all, nodes) => all + nodes);
 
-function toneOfGroup({ conditions: { up, down, doubtful, out, maintenance } }) {
-  if (down + doubtful + out > 0) return up > 0 ? "warn" : "bad";
-  return maintenance > 0 ? "info" : up > 0 ? "good" : "plain";
-}
-
 function Groups({ groups, groups_total: total, group_by: label }) {
-  const [limit, setLimit] = useState(FIRST_GROUPS);
-  const tile = (group) => html`<li key=${group.value} class=${toneOfGroup(group)}>
+  const tile = (group) => html`<li key=${group.value} class=${HEALTH_TONES[group.health]}>
     <strong>${group.value === null ? "Others" : labelLink(label, group.value, group.value)}</strong>
     <span>${number(group.conditions.up)} of ${number(sum(group.conditions))} up</span>
   </li>`;
-  const more =
-    groups.length > limit
-      ? html`<button class="link" onClick=${() => setLimit(Infinity)}>Show more</button>`
-      : total > groups.length && html`<p class="muted">And ${count(total - groups.length, "other")}.</p>`;
-  return html`<${Card} title="Nodes by ${label}">
-    <ul class="groups">${groups.slice(0, limit).map(tile)}</ul>${more}
+  return html`<${Card} title="Nodes by ${label}" actions=${html`<a href="#/nodes">All nodes</a>`}>
+    <ul class="groups">${groups.map(tile)}</ul>
+    ${total > groups.length && html`<p class="muted">And ${count(total - groups.length, "other")}.</p>`}
   <//>`;
 }
 
-export default function Status({ status }) {
+export default function Status({ status, page }) {
   const isSignedIn = useRole("auditor");
-  const page = useResource("v1/page", { gapMs: 5_000 });
   const summary = useResource("v1/followers/summary");
   const nodes = useResource("v1/page/nodes");
   const { title, text, notice, notice_ms: noticeMs } = page.data ?? {};
   const fallback = status.cluster ? `Status of ${status.cluster.split("#")[0]}` : "Status";
   // The fallback must not show for a moment before the network's own title.
   if (!page.data && !page.error) return html`<${Loaded} from=${page} />`;
-  return html`<${Page} title=${title ?? fallback} actions=${page.data && actionButton(editPage(page.data))}>
+  const actions = page.data && [siteLink(page.data), actionButton(editPage(page.data))];
+  return html`<${Page} title=${title ?? fallback} actions=${actions}>
     ${text && html`<p class="own-text">${text}</p>`}
     ${
       notice &&
@@ -70,12 +64,10 @@ export default function Status({ status }) {
       </section>`
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
-    ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} health=${summary.data?.health} />`}
+    ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} summary=${summary.data} />`}
+    <${Loaded} from=${nodes}>${(data) => data.groups.length > 0 && html`<${Groups} ...${data} />`}<//>
     <${NetworkDays} />
-    <${Loaded} from=${nodes}>
-      ${(data) => html`
-        ${data.not_up_total > 0 && html`<${NotUp} ...${data} />`}
-        ${data.groups.length > 0 && html`<${Groups} ...${data} />`}`}
-    <//>
+    <${RecentOutages} />
+    ${nodes.data?.not_up_total > 0 && html`<${NotUp} ...${nodes.data} />`}
   <//>`;
 }

@@ -1,0 +1,25 @@
+// What the pages of a node, on a super and on the node itself, say about its state and its plans.
+
+import { html } from "../vendor/preact.js";
+import { capitalize, time } from "../lib/format.js";
+import { stateWord } from "../lib/states.js";
+import { Notice, Stat, badge } from "./basics.js";
+
+/** A table's cell for a change of standing: what failed, the cure if it is still needed, and the policy's reason. */
+export const causeOf = ({ cause, reason }, needsCure) =>
+  cause ? html`${capitalize(cause.text)}${needsCure && `. ${cause.cure}`}<div class="muted">${reason}</div>` : reason;
+
+/** `subject` is the node's name. */
+export const stateTitle = (subject, { state, state_cause: cause }) => (cause ? `${subject} ${cause}` : `${subject}: ${stateWord(state)}`);
+
+/** `notes` are further phrases, of which empty ones are left out. */
+export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {
+  const note = [sinceMs && `since ${time(sinceMs)}`, ...notes].filter(Boolean).join("; ");
+  return html`<${Stat} label="State" value=${badge(state)} note=${note} />`;
+}
+
+export const maintenanceNotice = (window) =>
+  window &&
+  window.status !== "over" &&
+  html`<${Notice} tone="info"
+    title="${window.status === "active" ? "In maintenance" : "Maintenance is planned"} from ${time(window.start_ms)} to ${time(window.end_ms)}" />`;

@@ -1,0 +1,136 @@
+// The table of nodes: its columns and orders. Only the rows in view are in the document.
+
+import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
+import { NONE, compareTexts, nodeName, percent, roundTrip, short } from "../lib/format.js";
+import { useFreshRows } from "../lib/node-list.js";
+import { setQuery } from "../lib/router.js";
+import { STATES } from "../lib/states.js";
+import { badge, connection, nodeLink, urlLink } from "./basics.js";
+
+/** The least height of a row, px. */
+const MIN_ROW_HEIGHT = 40;
+/** Rows above and below the view. They also let the Tab key move through the whole table. */
+const SPARE_ROWS = 6;
+const OUTCOMES = ["failed", "unknown", "passed"];
+
+const labelsText = ({ labels }) => Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" ");
+/** A text that may be cut off. */
+const titled = (text, style) => (text ? html`<span class=${style} title=${text}>${text}</span>` : NONE);
+
+/** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
+function checkCell({ check, state_cause: cause }) {
+  if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");
+  return titled([check?.text ?? check?.outcome, cause].filter(Boolean).join("; "));
+}
+
+const field = (title, name, format, style) => ({
+  title,
+  style,
+  value: (node) => node[name],
+  cell: (node) => format(node[name]),
+});
+const COLUMNS = {
+  name: { title: "Node", style: "grows", value: nodeName, cell: nodeLink },
+  url: field("URL", "url", urlLink, "grows"),
+  key: field("Key", "node", short, "optional mono"),
+  state: { title: "State", value: ({ state }) => state && STATES.indexOf(state), cell: ({ state }) => badge(state) },
+  connection: field("Connection", "connected", connection),
+  uptime: field("Uptime", "uptime", percent, "number"),
+  check: {
+    title: "Check",
+    style: "grows",
+    value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
+    cell: checkCell,
+  },
+  cause: field("Cause", "state_cause", titled, "optional grows"),
+  labels: {
+    title: "Labels",
+    style: "optional grows",
+    value: (node) => labelsText(node) || null,
+    cell: (node) => titled(labelsText(node)),
+  },
+  risk: field("Risk, 24 h", "down_24h_percent", percent, "optional number"),
+  rtt: field("Round trip", "rtt_us", roundTrip, "optional number"),
+  version: field("Version", "software", titled, "optional number clipped"),
+};
+const SERVICE_COLUMNS = ["name", "url", "state", "uptime", "check", "labels", "version"];
+const FOLLOWER_COLUMNS = ["name", "key", "state", "uptime", "cause", "labels", "risk", "rtt", "version"];
+const OTHER_COLUMNS = ["name", "key", "connection", "version"];
+/** These stay without values, so that the table does not jump when the first node fails. */
+const STEADY_COLUMNS = ["check", "cause"];
+
+/** The columns for nodes of one role. It leaves out those in which no node has a value, such as the version of listed nodes. */
+export function columnsOf(nodes, hasChecks) {
+  const memberColumns = hasChecks || nodes.some((node) => node.url) ? SERVICE_COLUMNS : FOLLOWER_COLUMNS;
+  const names = nodes[0]?.role === "follower" ? memberColumns : OTHER_COLUMNS;
+  return names.filter((name) => STEADY_COLUMNS.includes(name) || nodes.some((node) => COLUMNS[name].value(node) != null));
+}
+
+/** Nodes without a value come last in both directions. Equal nodes stay in their order. */
+export function sortNodes(nodes, sort) {
+  const value = COLUMNS[sort.replace("-", "")]?.value ?? COLUMNS.state.value;
+  const direction = sort.startsWith("-") ? -1 : 1;
+  const compare = ([a], [b]) => {
+    if (a == null || b == null) return (a == null) - (b == null);
+    return direction * (typeof a === "string" ? compareTexts(a, b) : a - b);
+  };
+  return nodes
+    .map((node) => [value(node), node])
+    .sort(compare)
+    .map(([, node]) => node);
+}
+
+function Heading({ name, sort }) {
+  const order = sort === name ? "ascending" : sort === `-${name}` ? "descending" : undefined;
+  return html`<div role="columnheader" data-column=${name} class=${COLUMNS[name].style} aria-sort=${order}>
+    <button onClick=${() => setQuery({ sort: sort === name ? `-${name}` : name })}>${COLUMNS[name].title}</button>
+  </div>`;
+}
+
+/** In a narrow window, `components.css` gives each row several lines. */
+const heightOf = (rows) => `calc(${rows} * var(--row-height))`;
+
+function Row({ node, index, columns }) {
+  const build = () => html`
+    <div role="row" aria-rowindex=${index + 2} style=${{ top: heightOf(index) }}>
+      ${columns.map((name) => html`<div role="cell" data-column=${name} class=${COLUMNS[name].style}>${COLUMNS[name].cell(node)}</div>`)}
+    </div>`;
+  // Scrolling builds only the rows that come into view. Nodes change in place, so their values are compared.
+  return useMemo(build, [index, columns.join(), ...Object.values(node)]);
+}
+
+/** A row keeps its element while it is in view. After a jump, the new rows reuse the elements of the old ones. */
+function useFirstKey(first, rowCount) {
+  const last = useRef({ first, key: 0 }).current;
+  if (Math.abs(first - last.first) < rowCount) last.key += first - last.first;
+  last.first = first;
+  return last.key;
+}
+
+export function NodeTable({ rows, columns, total, sort, query }) {
+  const [topRow, setTopRow] = useState(0);
+  const scroller = useRef();
+  useLayoutEffect(() => void scroller.current.scrollTo(0, 0), [query]);
+  function findTopRow() {
+    const rowHeight = parseFloat(getComputedStyle(scroller.current).getPropertyValue("--row-height"));
+    setTopRow(Math.floor(scroller.current.scrollTop / rowHeight));
+  }
+  useLayoutEffect(() => {
+    addEventListener("resize", findTopRow);
+    return () => removeEventListener("resize", findTopRow);
+  }, []);
+  const first = Math.max(0, topRow - SPARE_ROWS);
+  const shown = rows.slice(first, topRow + Math.ceil(innerHeight / MIN_ROW_HEIGHT) + SPARE_ROWS);
+  useFreshRows(shown, total);
+  const firstKey = useFirstKey(first, shown.length);
+  const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} columns=${columns} />`;
+  return html`
+    <div class="node-table ${columns.includes("check") ? "has-checks" : ""}" ref=${scroller} role="table" aria-label="Nodes"
+      aria-rowcount=${rows.length + 1} tabindex="0" onScroll=${findTopRow}>
+      <div role="row" aria-rowindex="1">
+        ${columns.map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
+      </div>
+      <div role="rowgroup" style=${{ height: heightOf(rows.length) }}>${shown.map(row)}</div>
+    </div>`;
+}
+

@@ -1,0 +1,67 @@
+// Outages: single ones for a node's page and the screen of outages, and groups for the first page.
+
+import { html } from "../vendor/preact.js";
+import { capitalize, count, duration, number, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Loaded, badge, empty, nodeLink } from "./basics.js";
+import { explainButton } from "./explanation.js";
+import { Table } from "./table.js";
+
+const kindBadge = ({ maintenance, doubtful }) => (maintenance ? badge("maintenance") : doubtful && badge("doubtful"));
+const timeText = (ms) => new Date(ms).toISOString();
+
+function length({ duration_ms: ms, until_ms: untilMs, count: times }) {
+  const text = times > 1 ? `${duration(ms)} in ${number(times)} outages` : duration(ms);
+  return untilMs === null ? html`<strong class="problem">${text} so far</strong>` : text;
+}
+
+/** `evidence(outage, text)` returns a link to the explanation of the outage's first round. */
+export const outageColumns = (evidence) => ({
+  From: (outage) => evidence(outage, time(outage.from_ms)),
+  Length: length,
+  Cause: (outage) => html`${capitalize(outage.cause.text)}${outage.never_served && " (never up before)"} ${kindBadge(outage)}`,
+});
+
+/** `outages` are from the node's explanation, which is read rarely. The node itself has the lasting outage's present length. */
+export function NodeOutages({ node, outages }) {
+  const rows = outages.map((outage) => (outage.round === node.outage?.round ? node.outage : outage));
+  const all = html`<a href="#/outages?node=${node.node}">All outages</a>`;
+  const columns = outageColumns(({ round }, text) => explainButton(round, text));
+  return html`<${Card} title="Latest outages" actions=${all}>
+    <div class="outages"><${Table} rows=${rows} columns=${columns} /></div>
+  <//>`;
+}
+
+function groupNodes({ nodes, outages, from_ms: fromMs, until_ms: untilMs }) {
+  if (nodes <= 2) return outages.map((outage, at) => [at > 0 && " and ", nodeLink(outage)]);
+  const period = new URLSearchParams({ from: timeText(fromMs), ...(untilMs && { to: timeText(untilMs) }) });
+  return html`<a href="#/outages?${period}">${count(nodes, "node")}</a>`;
+}
+
+function groupLength({ nodes, lasting, outages, from_ms: fromMs, until_ms: untilMs }) {
+  if (nodes === 1) return length(outages[0]);
+  if (untilMs !== null) return duration(untilMs - fromMs);
+  return html`<strong class="problem">${lasting < nodes ? `ongoing for ${count(lasting, "node")}` : "ongoing"}</strong>`;
+}
+
+function groupCause(group) {
+  const [{ text, count: alike }, ...others] = group.causes;
+  const share = others.length > 0 && html`<span class="muted">(${number(alike)} of them)</span>`;
+  return html`${capitalize(text)} ${share} ${kindBadge(group)}`;
+}
+
+const GROUP_COLUMNS = { From: (group) => time(group.from_ms), Nodes: groupNodes, Length: groupLength, Cause: groupCause };
+
+/** One line for all outages that began together. */
+export function RecentOutages() {
+  const recent = useResource("v1/page/outages", { gapMs: 5_000 });
+  function content({ groups, groups_total: total, since_ms: sinceMs }) {
+    if (total === 0) return empty("No outage began or ended in this time.");
+    const others = count(total - groups.length, "smaller one");
+    return html`<div class="outages"><${Table} rows=${groups} columns=${GROUP_COLUMNS} /></div>
+      ${total > groups.length && html`<p><a href="#/outages?from=${timeText(sinceMs)}">And ${others}</a></p>`}`;
+  }
+  return html`<${Card} title="Outages in the last 24 hours" actions=${html`<a href="#/outages">All outages</a>`}>
+    <${Loaded} from=${recent}>${content}<//>
+  <//>`;
+}

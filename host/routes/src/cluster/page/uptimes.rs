@@ -1,0 +1,69 @@
+//! The uptimes of all members in one answer, by which the console ranks them.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use api::problem::Problem;
+use api::view::Percent;
+use axum::extract::State;
+use kernel::members::Member;
+use kernel::round::facts::ConditionCounts;
+use kernel::{MemberNumber, NodeId, RoundId, State as Cluster};
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use store::{PRESENCE_DAYS, Store};
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::response::ReadResponse;
+use crate::rounds::days::expected_rounds;
+
+const DAY_MS: u64 = 86_400_000;
+/// The console's table has the same limit.
+const MAX_MEMBERS: usize = 50_000;
+
+/// The uptimes of the first 50,000 members in the order of their keys.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PageUptimes {
+    /// By public key, the `total.percent` of `/v1/nodes/{node}/days`. A member without one is left out.
+    pub uptimes: BTreeMap<String, Percent>,
+}
+
+#[derive(Debug, Default)]
+struct Members {
+    keys: BTreeMap<MemberNumber, NodeId>,
+    expected: BTreeMap<MemberNumber, RangeInclusive<RoundId>>,
+}
+
+impl Members {
+    fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
+        if self.keys.len() < MAX_MEMBERS {
+            self.keys.insert(member.profile.number, *node);
+            self.expected.insert(member.profile.number, expected_rounds(node, member, state));
+        }
+    }
+
+    fn uptimes(&self, totals: &BTreeMap<MemberNumber, ConditionCounts>) -> PageUptimes {
+        let uptimes = totals.iter().filter_map(|(number, sums)| {
+            Some((self.keys.get(number)?.to_string(), Percent::of_share(sums.up, sums.counted())?))
+        });
+        PageUptimes { uptimes: uptimes.collect() }
+    }
+}
+
+/// Returns each member's uptime in the last 90 days.
+#[utoipa::path(get, path = "/v1/page/uptimes", tag = "read", params(ReadQuery), responses((status = 200, body = PageUptimes)))]
+pub async fn page_uptimes(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<PageUptimes>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let with_time = |members: Members, state: &Cluster| (members, state.meta.stamp_ms);
+    let (members, stamp_ms) = app.fold_members(freshness, Members::default(), Members::add, with_time).await?.body;
+    let today = app.part.group.now_ms().max(stamp_ms) / DAY_MS;
+    let first_day = today.saturating_sub(PRESENCE_DAYS - 1);
+    let read_store = move |store: &Store| {
+        store.member_presence_totals(&members.expected, first_day).map(|totals| members.uptimes(&totals))
+    };
+    app.history(freshness, read_store, |uptimes, _| uptimes).await
+}
