@@ -15,6 +15,8 @@ const PROTO: [&str; 7] = [
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = protox::compile(PROTO, ["proto"])?;
-    tonic_prost_build::configure().build_transport(false).codec_path("crate::codec::Codec").compile_fds(files)?;
+    // Each follower has a queue of messages, whose slots have the size of the largest one.
+    let builder = tonic_prost_build::configure().boxed(".pingward.v1.Own.state");
+    builder.build_transport(false).codec_path("crate::codec::Codec").compile_fds(files)?;
     Ok(())
 }

@@ -4,7 +4,7 @@ use kernel::points::payout::Payout;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::view::MemberChecks;
+use crate::view::{MemberChecks, StateView};
 
 kernel::named_enum! {
     /// The subject of an event.
@@ -52,6 +52,9 @@ pub struct OwnRoundEvent {
     pub time_ms: u64,
     /// The settled round.
     pub round: u64,
+    /// Its state after that round.
+    #[serde(flatten)]
+    pub state: StateView,
     /// `up` or `down`; null if it did not serve, and has an excuse.
     pub presence: Option<String>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.

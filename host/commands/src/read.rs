@@ -5,4 +5,5 @@ pub mod events;
 pub mod explain;
 pub mod figures;
 pub mod nodes;
+mod state;
 pub mod status;

@@ -1,14 +1,14 @@
-//! Keeps the follower's last incident up to date.
+//! Keeps the follower's latest outages and its last incident up to date.
 //!
-//! Most incidents begin while the node is down, so it cannot observe them. It asks a super's history instead, but only
-//! when there may be news: at its first contact, after rounds without a status, and when its standing changes.
+//! Most of them begin while the node is down, so it cannot observe them. It asks a super's history instead, but only when
+//! there may be news: at its first contact, after rounds without a status, when its standing changes, and when an outage
+//! begins or ends.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::view::IncidentView;
+use api::view::{IncidentView, NodeState, OutageView, StateView};
 use config::{PeerAddress, parse_address};
-use kernel::members::HelloRejection;
 use kernel::{NodeId, RoundId, Standing};
 use net::call::{CallError, answer_within};
 use net::dial::Dialer;
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Code;
 use wire::convert::incident::read_incident;
+use wire::convert::state::{read_outages, read_state};
 use wire::pb;
 
 use crate::role::{FollowerView, MAX_SPREAD_MS};
@@ -30,7 +31,28 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_millis(250), Duration::
 #[derive(Serialize, Deserialize)]
 struct Stored {
     node: String,
-    incident: IncidentView,
+    #[serde(flatten)]
+    history: History,
+}
+
+/// What a super has answered.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct History {
+    incident: Option<IncidentView>,
+    #[serde(default)]
+    outages: Vec<OutageView>,
+    #[serde(skip)]
+    state: StateView,
+}
+
+impl History {
+    fn publish(&self, view: &watch::Sender<FollowerView>) {
+        view.send_modify(|view| {
+            view.last_incident.clone_from(&self.incident);
+            view.outages.clone_from(&self.outages);
+            view.asked_state.clone_from(&self.state);
+        });
+    }
 }
 
 /// What the supers have last reported.
@@ -38,33 +60,40 @@ struct Stored {
 struct Report {
     /// The round and the standing of the last status; `None` before the first.
     status: Option<(RoundId, Standing)>,
-    is_refused_as_banned: bool,
+    /// The state in that status.
+    state: Option<NodeState>,
+    refused_as: Option<NodeState>,
 }
 
 impl Report {
     /// `None` while no super has contact with the node.
     fn of(view: &FollowerView) -> Option<Self> {
-        let refusal = view.refused.as_ref().map(|refused| &refused.refusal);
-        let is_refused_as_banned = matches!(refusal, Some(HelloRejection::Banned { .. }));
+        let refused_as = view.refused_as();
+        let state = view.status.as_ref().and_then(|last| NodeState::parse(&last.state.as_ref()?.word));
         let status = view.status.as_ref().map(|last| (last.status.round, last.status.standing));
-        (view.is_attached() || is_refused_as_banned).then_some(Self { status, is_refused_as_banned })
+        (view.is_attached() || refused_as.is_some()).then_some(Self { status, state, refused_as })
     }
 
-    /// Whether history may have changed since the report `before`. `incident` is what history had then.
-    fn may_bring_news(self, before: Self, incident: Option<&IncidentView>) -> bool {
+    /// Whether history may have changed since the report `before`. `known` is what history had then.
+    fn may_bring_news(self, before: Self, known: &History) -> bool {
+        let incident = known.incident.as_ref();
         let has_changed = match (before.status, self.status) {
             (Some((last, was)), Some((round, is))) => was != is || round.0 > last.0.saturating_add(1),
             (None, Some((_, is))) => is != Standing::Good || incident.is_some_and(|last| last.ended_ms.is_none()),
             (_, None) => false,
         };
-        has_changed || self.is_refused_as_banned != before.is_refused_as_banned
+        let concerns_outage = known.outages.iter().any(|outage| outage.until_ms.is_none())
+            || matches!(self.state, Some(NodeState::Down | NodeState::Doubtful | NodeState::Maintenance));
+        has_changed || self.refused_as != before.refused_as || concerns_outage && self.state != before.state
     }
 
     /// How long to wait before asking. After an outage of a super, all its followers see a gap in their statuses at the
     /// same settlement, and each question costs a handshake. So those in good standing take turns, in an order that
     /// follows from their keys.
     fn delay(self, node: &NodeId, spread_ms: u64) -> Duration {
-        if self.is_refused_as_banned || self.status.is_some_and(|(_, standing)| standing != Standing::Good) {
+        if self.refused_as == Some(NodeState::Banned)
+            || self.status.is_some_and(|(_, standing)| standing != Standing::Good)
+        {
             return Duration::ZERO;
         }
         let [high, low, ..] = node.0;
@@ -72,21 +101,17 @@ impl Report {
     }
 }
 
-/// Publishes the last incident in the view, and stores it in `file` for the time before the next start reaches a super.
+/// Publishes the history in the view, and stores it in `file` for the time before the next start reaches a super.
 pub async fn run(dialer: Dialer, file: Option<PathBuf>, view: watch::Sender<FollowerView>) {
     let (mut file, stored) = JsonFile::open::<Option<Stored>>(file);
     let node = dialer.key.id().to_string();
-    let mut incident = stored.filter(|stored| stored.node == node).map(|stored| stored.incident);
+    let mut history = stored.filter(|stored| stored.node == node).map(|stored| stored.history).unwrap_or_default();
+    history.publish(&view);
     let (mut views, mut last, mut retry) = (view.subscribe(), None, RETRY);
     loop {
-        view.send_if_modified(|view| {
-            let has_changed = view.last_incident != incident;
-            view.last_incident.clone_from(&incident);
-            has_changed
-        });
         let report = Report::of(&views.borrow_and_update());
         if let Some(report) = report {
-            if last.is_none_or(|last| report.may_bring_news(last, incident.as_ref())) {
+            if last.is_none_or(|last| report.may_bring_news(last, &history)) {
                 let spread_ms = views.borrow().reconnect_spread_ms;
                 sleep(report.delay(&dialer.key.id(), spread_ms)).await;
                 let supers = supers_to_ask(&views.borrow());
@@ -95,8 +120,11 @@ pub async fn run(dialer: Dialer, file: Option<PathBuf>, view: watch::Sender<Foll
                     continue;
                 };
                 // A super deletes old changes of standing, but an incident that has ended stays true.
-                incident = answer.or(incident.filter(|last| last.ended_ms.is_some()));
-                file.store(&incident.clone().map(|incident| Stored { node: node.clone(), incident })).await;
+                let incident = answer.incident.or(history.incident.filter(|last| last.ended_ms.is_some()));
+                history = History { incident, ..answer };
+                let is_empty = history.incident.is_none() && history.outages.is_empty();
+                file.store(&(!is_empty).then(|| Stored { node: node.clone(), history: history.clone() })).await;
+                history.publish(&view);
                 (last, retry) = (Some(report), RETRY);
                 continue;
             }
@@ -118,28 +146,37 @@ fn supers_to_ask(view: &FollowerView) -> Vec<PeerAddress> {
 }
 
 /// The answer of the first super that is as far as the report; `None` if another attempt may get one.
-async fn ask(dialer: &Dialer, supers: &[PeerAddress], report: Report) -> Option<Option<IncidentView>> {
-    let mut are_all_too_old = true;
+async fn ask(dialer: &Dialer, supers: &[PeerAddress], report: Report) -> Option<History> {
+    let mut is_retry_useless = true;
     for to in supers {
         match ask_super(dialer, to).await {
-            Ok((settled, incident)) if report.status.is_none_or(|(round, _)| round <= settled) => {
-                return Some(incident);
+            Ok((settled, history)) if report.status.is_none_or(|(round, _)| round <= settled) => {
+                return Some(history);
             }
-            Ok(_) => are_all_too_old = false,
+            Ok(_) => is_retry_useless = false,
             Err(CallError::Status(status)) if status.code() == Code::Unimplemented => {}
+            // A key that was refused from its first hello is no member, and has no history.
+            Err(CallError::Status(status))
+                if status.code() == Code::PermissionDenied && report.refused_as.is_some() => {}
             Err(error) => {
-                tracing::debug!(%to, %error, "cannot read the last incident");
-                are_all_too_old = false;
+                tracing::debug!(%to, %error, "cannot read the latest outages");
+                is_retry_useless = false;
             }
         }
     }
-    are_all_too_old.then_some(None)
+    is_retry_useless.then(History::default)
 }
 
-async fn ask_super(dialer: &Dialer, to: &PeerAddress) -> Result<(RoundId, Option<IncidentView>), CallError> {
+async fn ask_super(dialer: &Dialer, to: &PeerAddress) -> Result<(RoundId, History), CallError> {
     let mut client = pb::setup_client::SetupClient::new(dialer.connect(to).await?.0);
     let answer = answer_within(ANSWER_TIMEOUT, client.last_incident(pb::LastIncidentRequest {})).await?.into_inner();
-    Ok((RoundId(answer.settled), answer.incident.map(read_incident).transpose()?.map(Into::into)))
+    let now_ms = dialer.known.time().now_ms();
+    let history = History {
+        incident: answer.incident.map(read_incident).transpose()?.map(Into::into),
+        outages: read_outages(answer.outages)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect(),
+        state: answer.state.map(read_state).transpose()?.as_ref().map(StateView::from).unwrap_or_default(),
+    };
+    Ok((RoundId(answer.settled), history))
 }
 
 #[cfg(test)]
@@ -148,7 +185,7 @@ mod tests {
 
     #[test]
     fn followers_in_good_standing_spread_their_questions() {
-        let status = |standing| Report { status: Some((RoundId(5), standing)), is_refused_as_banned: false };
+        let status = |standing| Report { status: Some((RoundId(5), standing)), state: None, refused_as: None };
         let delay_ms = |standing, key| status(standing).delay(&NodeId([key; 32]), 4_000).as_millis();
         assert_eq!([0, 0x80, 0xff].map(|key| delay_ms(Standing::Good, key)), [0, 2_007, 3_999]);
         assert_eq!(delay_ms(Standing::Warned, 0xff), 0);
@@ -156,9 +193,10 @@ mod tests {
 
     #[test]
     fn a_super_is_asked_only_when_there_may_be_news() {
-        let status = |round, standing| Report { status: Some((RoundId(round), standing)), is_refused_as_banned: false };
-        let (good, attached) = (status(5, Standing::Good), Report { status: None, is_refused_as_banned: false });
-        let banned = Report { is_refused_as_banned: true, ..good };
+        let status =
+            |round, standing| Report { status: Some((RoundId(round), standing)), state: None, refused_as: None };
+        let (good, attached) = (status(5, Standing::Good), Report { status: None, state: None, refused_as: None });
+        let banned = Report { refused_as: Some(NodeState::Banned), ..good };
         for (before, after, has_news) in [
             (good, good, false),
             (good, status(6, Standing::Good), false),
@@ -170,7 +208,7 @@ mod tests {
             (good, banned, true),
             (banned, good, true),
         ] {
-            assert_eq!(after.may_bring_news(before, None), has_news, "{before:?}, {after:?}");
+            assert_eq!(after.may_bring_news(before, &History::default()), has_news, "{before:?}, {after:?}");
         }
         let lasting = IncidentView {
             standing: "warned".into(),
@@ -181,6 +219,21 @@ mod tests {
             began_ms: 4,
             ended_ms: None,
         };
-        assert!(good.may_bring_news(attached, Some(&lasting)));
+        assert!(good.may_bring_news(attached, &History { incident: Some(lasting), ..History::default() }));
+    }
+
+    #[test]
+    fn an_outage_without_a_strike_is_asked_for_at_its_beginning_and_its_end() {
+        let [up, down, unknown] = [NodeState::Up, NodeState::Down, NodeState::Unknown].map(|state| Report {
+            status: Some((RoundId(5), Standing::Good)),
+            state: Some(state),
+            refused_as: None,
+        });
+        let outages = read_outages(vec![pb::Outage::default()]).unwrap();
+        let lasting = History { outages: vec![OutageView::of(&outages[0], 0)], ..History::default() };
+        assert!(down.may_bring_news(up, &History::default()));
+        assert!(!down.may_bring_news(down, &lasting));
+        assert!(up.may_bring_news(unknown, &lasting));
+        assert!(!up.may_bring_news(unknown, &History::default()));
     }
 }

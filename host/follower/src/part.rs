@@ -92,7 +92,13 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
     let common = part.records.complete_status(common);
     let now_ms = common.time_ms.unwrap_or_else(system_time_ms);
     let window = last_status.and_then(|last| last.maintenance).filter(|window| window.end_ms > now_ms);
+    let mut outages = follower.outages.clone();
+    for outage in outages.iter_mut().filter(|outage| outage.until_ms.is_none()) {
+        outage.duration_ms = now_ms.saturating_sub(outage.from_ms);
+    }
     let mut status = OwnStatus {
+        state: follower.state(),
+        outages,
         standing: last_status.map(|last| last.status.standing.name()).map(Into::into),
         reason: last_status.and_then(|last| view::non_empty(&last.status.reason)),
         earned: last_status.map(|last| last.status.earned.0),

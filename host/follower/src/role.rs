@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use api::view::IncidentView;
+use api::view::{IncidentView, NodeState, OutageView, StateView};
 use config::PeerAddress;
 use futures_util::future::try_join_all;
 use kernel::base::random::Random;
@@ -112,6 +112,8 @@ pub struct FollowerView {
     pub supers: Vec<KnownSuper>,
     /// The last report about this node's standing.
     pub status: Option<FollowerStatus>,
+    /// Whether the node has been without a super since `status` arrived.
+    pub is_status_old: bool,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
     /// The time over which followers spread new connections to a super, as of the last welcome, ms.
@@ -135,6 +137,10 @@ pub struct FollowerView {
     pub super_urls: Vec<(NodeId, String)>,
     /// Its current or latest incident.
     pub last_incident: Option<IncidentView>,
+    /// Its latest outages, the newest first.
+    pub outages: Vec<OutageView>,
+    /// Its state when it last asked for its outages. A node that is refused gets no status, so it has only this one.
+    pub asked_state: StateView,
 }
 
 impl server::SuperLinks for FollowerView {
@@ -147,6 +153,29 @@ impl FollowerView {
     /// Whether this node is attached to at least one super.
     pub fn is_attached(&self) -> bool {
         self.supers.iter().any(|link| link.attached)
+    }
+
+    /// The state for which the supers refuse this node.
+    pub(crate) fn refused_as(&self) -> Option<NodeState> {
+        NodeState::of_refusal(&self.refused.as_ref()?.refusal)
+    }
+
+    /// Its state as the supers have reported it; empty if they run an earlier release.
+    pub fn state(&self) -> StateView {
+        let refusal = self.refused.as_ref().map(|refused| format!("is refused: {}", refused.explanation.what));
+        if let Some(state) = self.refused_as() {
+            if self.asked_state.state == Some(state) {
+                return self.asked_state.clone();
+            }
+            return StateView { state: Some(state), state_cause: refusal, state_since_ms: None };
+        }
+        if !self.is_attached() {
+            return StateView::unknown(refusal.as_deref().unwrap_or("has no contact with a super"));
+        }
+        match &self.status {
+            Some(status) if !self.is_status_old => status.state.as_deref().map(StateView::from).unwrap_or_default(),
+            Some(_) | None => StateView::unknown("has just connected, and waits for the end of the round"),
+        }
     }
 
     /// The URL of a super's API and console. A super that this node is attached to is preferred, because it is up.

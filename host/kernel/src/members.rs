@@ -21,8 +21,8 @@ use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
 use crate::{
-    Amount, Claimed, Digest, Genesis, Ip, Join, MemberNumber, NodeId, Points, ProtocolVersion, Rejection, RoundId,
-    Standing,
+    Amount, Claimed, Digest, FeatureLevel, Genesis, Ip, Join, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
+    RoundId, Standing,
 };
 
 mod absence;
@@ -164,6 +164,10 @@ pub struct Profile {
     /// `None` if it joined below feature level 8, until its first outage.
     #[n(23)]
     pub outages: Option<Box<Outages>>,
+    /// When it was last suspended, banned, dropped or taken out of the pool, or when that ended, ms since 1970. Only people
+    /// read this. `None` until the first such change at feature level 8.
+    #[n(24)]
+    pub restriction_changed_ms: Option<u64>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.
@@ -340,6 +344,13 @@ impl Member {
     /// Whether it answered in its last round in the queue, and an enforced check kept it from being up.
     pub fn lacks_service(&self) -> bool {
         self.profile.without_service_since.is_some()
+    }
+
+    /// Sets [`Profile::restriction_changed_ms`]. A dropped member keeps the time at which it was dropped.
+    pub(crate) fn note_restriction_change(&mut self, level: FeatureLevel, now_ms: u64) {
+        if level >= FeatureLevel::EIGHT && !self.is_dropped() {
+            self.profile.restriction_changed_ms = self.profile.restriction_changed_ms.max(Some(now_ms));
+        }
     }
 
     /// Whether the member said goodbye and came back after the settlement of `base`, or later. A round that opened with

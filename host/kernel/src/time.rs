@@ -322,7 +322,8 @@ impl State {
             let objection = profile.owner.as_mut().and_then(|owner| owner.objection.as_mut());
             let answered_ms = objection.and_then(|objection| objection.answer.as_mut()).map(|it| &mut it.time_ms);
             let mut has_changed = profile.outages.as_mut().is_some_and(|outages| outages.rewind(to_ms));
-            for time_ms in profile.goodbyes.iter_mut().chain(answered_ms).chain([&mut profile.joined_ms]) {
+            let times = profile.goodbyes.iter_mut().chain(answered_ms).chain(&mut profile.restriction_changed_ms);
+            for time_ms in times.chain([&mut profile.joined_ms]) {
                 has_changed |= *time_ms > to_ms;
                 *time_ms = to_ms.min(*time_ms);
             }

@@ -12,9 +12,10 @@ use kernel::policies::decide::Slot;
 use rest::capacity::blocking;
 use rest::metrics::Series;
 use supernode::metrics::forecast::add_forecast;
-use supernode::metrics::{StateFigures, add_history};
+use supernode::metrics::{StateFigures, add_history, add_summary};
 
 use crate::App;
+use crate::nodes::summary::Tally;
 use crate::response::Freshness;
 
 pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
@@ -163,6 +164,9 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     });
     if let Some(figures) = read.await?.body {
         figures.add_to(series);
+        let tally = Tally::new(app);
+        let summary = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| tally.count_all(state));
+        add_summary(series, &summary.await?.body);
     }
     add_forecast(series, &app.read_limited(Freshness::LOCAL, &app.capacity.counts, NetworkForecast::of).await?.body);
     Ok(())

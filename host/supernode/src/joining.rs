@@ -1,10 +1,11 @@
 //! The setup service of a super: it describes the cluster, checks invitations, calls nodes back, checks their
-//! services on request, reports their last incidents, and admits supers and validators.
+//! services on request, reports their outages, and admits supers and validators.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use api::problem::Problem;
+use api::view::StateView;
 use config::{Config, PeerAddress, parse_address};
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
@@ -14,18 +15,19 @@ use net::grpc::Peer;
 use net::joining::client::CONNECT_TIMEOUT;
 use parking_lot::Mutex;
 use raft::{Connector as _, Lane};
-use store::{Replica, Store};
+use store::{Replica, Store, StoreError};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use wire::convert::incident::write_incident;
+use wire::convert::state::{write_outage, write_state};
 use wire::convert::write_admission;
 use wire::pb;
 
 use crate::SuperPart;
 use crate::checks::trial::Trials;
 use crate::group::{Group, SuperConnector};
-use crate::incident;
+use crate::{incident, outages};
 
 /// Any key can ask for a call back, so their number at a time is limited.
 const CALLS_BACK: usize = 32;
@@ -154,18 +156,23 @@ impl SetupService {
         request: Request<pb::LastIncidentRequest>,
     ) -> Result<Response<pb::LastIncidentAnswer>, Status> {
         let (node, _) = caller(&request)?;
-        let (member, settled) =
-            self.group.read(|state| (state.members.get(&node).map(|member| member.hot.standing), state.meta.settled));
-        let standing = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
+        let (member, report, settled) = self.group.read(|state| {
+            (state.members.get(&node).cloned(), StateView::report(&node, None, state), state.meta.settled)
+        });
+        let member = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
         let permit = Arc::clone(&self.incident_reads).try_acquire_owned();
         let (permit, store) = (permit.map_err(|_| unavailable("the super is busy; retry"))?, Arc::clone(&self.store));
         // The permit moves along, because the read goes on if the caller hangs up.
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            incident::read_last(&store, node, standing)
+            Ok::<_, StoreError>(pb::LastIncidentAnswer {
+                settled: settled.0,
+                incident: incident::read_last(&store, node, member.hot.standing)?.map(write_incident),
+                outages: outages::read_latest(&store, &member)?.iter().map(write_outage).collect(),
+                state: report.as_ref().map(write_state),
+            })
         });
-        let incident = read.await.map_err(unavailable)?.map_err(unavailable)?;
-        Ok(Response::new(pb::LastIncidentAnswer { settled: settled.0, incident: incident.map(write_incident) }))
+        Ok(Response::new(read.await.map_err(unavailable)?.map_err(unavailable)?))
     }
 
     async fn admit(&self, request: Request<pb::AdmitRequest>) -> Result<Response<pb::AdmitAnswer>, Status> {

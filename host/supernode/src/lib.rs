@@ -24,6 +24,7 @@ pub mod joining;
 pub mod mailbox;
 pub mod metrics;
 pub mod notify;
+pub mod outages;
 mod part;
 pub mod policy_manager;
 pub mod records;

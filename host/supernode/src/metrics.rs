@@ -2,7 +2,7 @@
 
 pub mod forecast;
 
-use api::view::cause_names;
+use api::view::{HealthState, MemberSummary, NodeState, cause_names};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::{FaultKind, Slot};
 use kernel::{Digest, Standing, State};
@@ -240,7 +240,8 @@ impl SuperMetrics {
         series.add_seconds("loop_lag", "Longest delay of the ping loop in the last round", lag);
         self.checks.add_to(series);
         series.add("rounds", "Rounds settled since the start of this process", self.rounds.clone());
-        series.add("round_members", "Members by presence in the last settled round", self.round_members.clone());
+        let help = "Members by the presence that policies got in the last round; an excused failure is unknown";
+        series.add("round_members", help, self.round_members.clone());
         series.add("suspect_rounds", "Suspect rounds by cause", self.suspect_rounds.clone());
         series.add("standing_changes", "Changes of standing by new standing", self.standing_changes.clone());
         series.add("policy_faults", "Policy faults by slot and kind", self.policy_faults.clone());
@@ -455,6 +456,23 @@ impl Health {
 
 pub(crate) fn gauge_value(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+/// Adds the states of the members, and the verdict on the network.
+pub fn add_summary(series: &mut Series, summary: &MemberSummary) {
+    let nodes = Family::<[(&'static str, String); 2], Gauge>::default();
+    for state in NodeState::ALL {
+        let count = summary.states.get(&state).copied().unwrap_or(0);
+        nodes
+            .get_or_create(&[("state", state.code()), ("counts_as", state.counts_as().code())])
+            .set(gauge_value(count));
+    }
+    series.add("nodes", "Members by state; neither an excuse nor a ban lowers the sum that counts as down", nodes);
+    let health = Family::<Label, Gauge>::default();
+    for state in HealthState::ALL {
+        health.get_or_create(&[("state", state.name())]).set((state == summary.health.state).into());
+    }
+    series.add("network_health", "1 for the verdict on the health of the network, 0 for the others", health);
 }
 
 /// Adds the size of the stored history and its limit, in bytes, and how far back it reaches.

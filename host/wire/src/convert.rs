@@ -26,6 +26,7 @@ use crate::text::Alphabet::{Plain, Printable};
 pub mod checks;
 pub mod incident;
 mod policies;
+pub mod state;
 
 /// Maximum length of `id#genesis`: 32 characters, `#`, 32 hex digits.
 const CLUSTER_BYTES: usize = 65;
@@ -362,6 +363,7 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
         until_ms: own.until_ms,
         warning,
         checks: own.checks.map(checks::read_own).transpose()?,
+        state: own.state.map(|own| state::read_state(*own)).transpose()?.map(Box::new),
         maintenance: own.maintenance.map(|pb::MaintenanceWindow { start_ms, end_ms }| Window { start_ms, end_ms }),
     })
 }
@@ -384,6 +386,7 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         warning: own.warning.as_ref().map(|warning| sanitize_text(&warning.text)),
         warning_causes: own.warning.iter().flat_map(|warning| &warning.causes).map(ToString::to_string).collect(),
         checks: own.checks.map(checks::write_own),
+        state: own.state.map(|own| Box::new(state::write_state(&own))),
         maintenance: own.maintenance.map(|Window { start_ms, end_ms }| pb::MaintenanceWindow { start_ms, end_ms }),
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use kernel::checks::service::Service;
 pub use kernel::members::goodbye::GoodbyeAnswer;
 pub use kernel::members::reception::{Intent, RefusalMessage};
-pub use kernel::members::status::{CheckLine, FollowerStatus, OwnChecks};
+pub use kernel::members::status::{CheckLine, FollowerStatus, OwnChecks, StateReport};
 pub use kernel::members::welcome::{
     Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress, Welcome,
 };
@@ -123,6 +123,9 @@ pub enum ToFollower {
 
 /// Maximum number of supers in a welcome: one for each seat.
 pub const SUPERS: usize = kernel::base::limits::SEATS as usize;
+
+/// Number of a member's latest outages that its status and its explanation have.
+pub const LATEST_OUTAGES: usize = 5;
 
 /// Maximum length of a policy's name: 64 characters of two bytes. The limit is needed because the names of all slots
 /// and the addresses of all supers must fit into one message.

@@ -30,7 +30,7 @@ fn assert_contains(text: &str, phrases: &[&str]) {
 }
 
 #[test]
-fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_recovery() {
+fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_outage_after_the_recovery() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (site, supernode) = start_super(folder, &format!("{ONLY_WARNINGS}{HOOK}"));
@@ -67,15 +67,21 @@ fn a_warned_owner_learns_why_and_what_to_do_and_sees_the_incident_after_the_reco
     let last_incident = || Some(get(&home.api, "/v1/status")["last_incident"].clone());
     let incident = until("the end of the incident", || last_incident().filter(|last| last["ended_ms"].is_u64()));
     assert_eq!([&incident["standing"], &incident["reason"]], ["warned", "warned after 2 misses in a row"]);
-    assert_contains(&explain(), &["Last incident", "was warned after 2 misses in a row.", "in good standing again at"]);
-    assert_contains(&home.run_ok(&["status", "--api", &home.api]), &["last incident", "over since", &site.api]);
+    until("the end of the outage", || {
+        let status = get(&home.api, "/v1/status");
+        status["outages"][0]["until_ms"].as_u64().filter(|_| status["state"] == "up")
+    });
+    assert_contains(&explain(), &["Outages"]);
+    assert_contains(&home.run_ok(&["status", "--api", &home.api]), &["\nstate ", "\noutages ", &site.api]);
 
-    // The data folder alone has both.
+    // The data folder alone has the history and the URL.
     let _ = follower.stop();
     drop(supernode);
     let _follower = home.start();
     until("the stored incident", || last_incident().filter(|last| last["standing"] == "warned"));
-    assert_eq!(get(&home.api, "/v1/status")["super_url"], site.api.as_str());
+    let status = get(&home.api, "/v1/status");
+    assert_eq!([&status["super_url"], &status["state"]], [site.api.as_str(), "unknown"]);
+    assert!(status["outages"][0]["from_ms"].is_u64(), "{status}");
 }
 
 #[test]

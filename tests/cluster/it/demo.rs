@@ -115,6 +115,7 @@ fn the_pool_follows_break_and_repair_also_for_a_guest() {
     let node = get(&api, "/v1/nodes?name=follower-2")["nodes"][0].take();
     assert!(node["connected"] == true && node["in_pool"] == false, "{node}");
     type_and_wait(&mut demo, "pool", &["no: 3 days behind, limit 6 h"]);
+    type_and_wait(&mut demo, "explain follower-2", &["more: pingward explain follower-2"]);
     type_and_wait(&mut demo, "break follower-2", &["is broken already"]);
     type_and_wait(&mut demo, "break super-1", &["super-1 has no mirror"]);
     type_and_wait(&mut demo, "repair follower-2", &["follower-2 passed", "added follower-2"]);

@@ -122,7 +122,7 @@ fn the_screen_works_at_80_by_24_and_after_a_resize() {
     assert_eq!(window.variable("history_size"), "0");
 
     window.tmux(&["resize-window", "-x", "120", "-y", "40"]);
-    window.wait_for(&[&access, "wallet  penalties  rtt", "follower-20", "\n> hel\n"]);
+    window.wait_for(&[&access, "wallet  penalty  rtt", "follower-20", "\n> hel\n"]);
     window.tmux(&["resize-window", "-x", "20", "-y", "4"]);
     window.wait_until("the small screen", |screen| screen.starts_with("console") && screen.ends_with("\n> hel\n"));
     window.tmux(&["resize-window", "-x", "80", "-y", "24"]);

@@ -159,6 +159,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "validator",
             "supernode",
             "routes",
+            // Only for tests.
+            "commands",
         ],
     ),
     ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "follower"]),

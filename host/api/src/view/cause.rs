@@ -117,6 +117,7 @@ impl Cause {
         Self { kind: kind.name().into(), text, cure: cure.into() }
     }
 
+    /// What failed at the beginning of an outage.
     pub fn of_outage(cause: &OutageCause) -> Self {
         match cause {
             OutageCause::FailedCheck { text, .. } => Self::new(CauseKind::FailedCheck, Some(text)),
@@ -145,13 +146,21 @@ impl Cause {
     /// history. `checks` are its latest ones.
     pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
-        let check = checks.and_then(MemberChecks::failure);
+        // A super that has just started has no checks in memory, and a banned member gets none.
+        let check = checks.and_then(MemberChecks::failure).or_else(|| match &member.lasting_outage()?.cause {
+            OutageCause::FailedCheck { text, .. } => Some(text.as_str()),
+            _ => None,
+        });
         if !Self::concerns(node, member, state) {
             return None;
         }
         if hot.standing == Standing::Banned {
             let was_down = member.profile.decided_by.is_some() && hot.last_up < hot.excluded_at;
-            let kind = if member.lacks_service() { CauseKind::FailedCheck } else { CauseKind::Silent };
+            let kind = match member.lasting_outage() {
+                _ if member.lacks_service() => CauseKind::FailedCheck,
+                Some(outage) if outage.cause == OutageCause::NoConnection => CauseKind::NoConnection,
+                Some(_) | None => CauseKind::Silent,
+            };
             return was_down.then(|| Self::new(kind, check));
         }
         let facts = state.facts_of(member);

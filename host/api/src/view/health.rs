@@ -14,21 +14,30 @@ const HEALTHY_PERCENT: u64 = 90;
 /// The least share in a network that is only degraded.
 const DEGRADED_PERCENT: u64 = 50;
 
-/// The verdict on a network.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum HealthState {
-    /// At least 90 % of the nodes serve.
-    Healthy,
-    /// At least half of them serve, or the pool is old.
-    Degraded,
-    /// Less than half of them serve, or no node has served for a day.
-    Down,
-    /// This super has no current data, over a quarter of the nodes were not observed, or all are in maintenance.
-    #[default]
-    Unknown,
-    /// There are no nodes.
-    Empty,
+kernel::named_enum! {
+    /// The verdict on a network.
+    #[derive(Default, Serialize, Deserialize, ToSchema)]
+    #[serde(rename_all = "snake_case")]
+    pub enum HealthState {
+        /// At least 90 % of the nodes serve.
+        Healthy = "healthy",
+        /// At least half of them serve, or the pool is old.
+        Degraded = "degraded",
+        /// Less than half of them serve, or no node has served for a day.
+        Down = "down",
+        /// This super has no current data, over a quarter of the nodes were not observed, or all are in maintenance.
+        #[default]
+        Unknown = "unknown",
+        /// There are no nodes.
+        Empty = "empty",
+    }
+}
+
+impl HealthState {
+    /// The verdict on a part of the network. `pool` is its part of the pool.
+    pub fn of_group(members: &ConditionCounts, pool: Option<PoolHealth>) -> Self {
+        judge_active(members, pool.filter(|pool| pool.is_enforced), false).0
+    }
 }
 
 /// Numbers of members by their condition.
@@ -214,7 +223,7 @@ fn judge_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: 
         return (HealthState::Unknown, text);
     }
 
-    // An old pool lists nodes that have not passed, so its size proves nothing.
+    // An old pool has nodes that have not passed, so its size proves nothing.
     let is_old = pool.is_some_and(|pool| pool.old.is_some());
     let pool_size = pool.filter(|_| !is_old).map(|pool| pool.size);
     let serving = pool_size.map_or(up, |size| size.min(up));

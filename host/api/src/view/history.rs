@@ -8,7 +8,9 @@ use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Cause, HistoryLinks, MemberChecks, RoundChecks, name_of, non_empty, nonzero_round, operator_name};
+use super::{
+    Cause, HistoryLinks, MemberChecks, NodeCounts, RoundChecks, name_of, non_empty, nonzero_round, operator_name,
+};
 use crate::kinds::AutomaticMove;
 
 /// A settled round in a list.
@@ -24,6 +26,10 @@ pub struct RoundSummary {
     pub suspect: bool,
     /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`, `checks`.
     pub causes: Vec<Cow<'static, str>>,
+    /// The counts to show to people. Unlike `up`, `down` and `unknown`, which policies get, no excuse changes them.
+    // Older releases do not send this field.
+    #[schema(value_type = NodeCounts)]
+    pub nodes: Option<NodeCounts>,
     /// Number of members that answered, and passed their check if checks were enforced.
     pub up: u32,
     /// Number of members that did not answer or failed an enforced check, without an excuse.
@@ -68,6 +74,12 @@ pub struct Digests {
 }
 
 impl RoundSummary {
+    /// The field `nodes`, or the presence from a super of an earlier release.
+    pub fn node_counts(&self) -> NodeCounts {
+        let [up, down, unknown] = [self.up, self.down.saturating_add(self.banned), self.unknown].map(u64::from);
+        self.nodes.unwrap_or(NodeCounts { up, down, unknown, ..NodeCounts::default() })
+    }
+
     /// Converts a round from history.
     pub fn of(record: &RoundRecord) -> Self {
         let digest = |slot: Slot| {
@@ -81,6 +93,7 @@ impl RoundSummary {
             time_ms: record.now_ms,
             suspect: record.guard_result.is_suspect(),
             causes: cause_names(record.guard_result.causes).map(Cow::from).collect(),
+            nodes: Some(NodeCounts::of(record)),
             up,
             down,
             unknown,

@@ -15,10 +15,11 @@ use wire::records::NodeInfo;
 use super::explanation::RoundExcuse;
 use super::lists::{ListMembership, labels_of};
 use super::{
-    Cause, CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, PageLinks, ReliabilityColumns,
-    RetirementView, ServiceView, format_ip, non_empty, nonzero_round,
+    Cause, CheckView, FormerKey, MaintenanceWindow, MemberChecks, ObjectionView, OutageView, PageLinks,
+    ReliabilityColumns, RetirementView, ServiceView, StateView, format_ip, non_empty, nonzero_round,
 };
 use crate::kinds::Place;
+use crate::pool::url_of;
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -91,6 +92,9 @@ pub struct NodeView {
     pub name: Option<String>,
     /// `super`, `follower`, `validator` or `bootstrap`.
     pub role: Cow<'static, str>,
+    /// The state for people.
+    #[serde(flatten)]
+    pub state: StateView,
     /// IP address of a follower's last connection, or the host in another node's gRPC address; null if the client may
     /// not see addresses.
     pub ip: Option<String>,
@@ -148,7 +152,7 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub former_keys: Vec<FormerKey>,
-    /// A follower's last settled round in one word for people: `up`; `down`; `doubtful` if the supers may be the cause;
+    /// A follower's last settled round, as its uptime counts it: `up`; `down`; `doubtful` if the supers may be the cause;
     /// `maintenance`; `unobserved`; `out` if it was banned or had left. Null for other roles.
     #[serde(default)]
     pub condition: Option<Cow<'static, str>>,
@@ -186,6 +190,8 @@ pub struct NodeView {
     /// Where its service is: `host:port` with the prefix of paths, or a URL if it has its own scheme. Null if it has none, or
     /// if it is neither listed nor in the pool and the client may not see addresses.
     pub endpoint: Option<String>,
+    /// Its service as a URL; null if `endpoint` is null, or if no scheme is known.
+    pub url: Option<String>,
     /// Whether its endpoint is in the pool.
     #[serde(default)]
     #[schema(required = true)]
@@ -214,6 +220,7 @@ impl NodeView {
             node: node.to_string(),
             name: non_empty(&profile.name),
             role: Role::Follower.name().into(),
+            state: StateView::of(node, member, observation.checks.as_ref(), observation.in_pool, state),
             ip: shows_source.then(|| format_ip(&profile.ip)),
             port: shows_source.then_some(profile.port),
             list: ListMembership::of(member),
@@ -250,6 +257,7 @@ impl NodeView {
                 .endpoint()
                 .filter(|_| observation.shows_endpoint(member))
                 .map(|endpoint| endpoint.to_string()),
+            url: url_of(member, state).filter(|_| observation.shows_endpoint(member)),
             in_pool: observation.in_pool,
             check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
         }
@@ -345,6 +353,12 @@ pub struct NodeDetail {
     pub reason: Option<String>,
     /// What failed, if it is down or a policy has banned it for that; otherwise null.
     pub cause: Option<Cause>,
+    /// Its outage that lasts; null if there is none.
+    pub outage: Option<OutageView>,
+    /// Whether `outage` has had more than one failed round, so that it is worth a message.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub outage_confirmed: bool,
     /// Digest of the policy that decided its standing.
     pub decided_by: Option<String>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
@@ -433,6 +447,8 @@ impl NodeDetail {
             ban,
             reason,
             cause: Cause::of_member(node, member, observation.checks.as_ref(), state),
+            outage: member.lasting_outage().map(|outage| OutageView::of(outage, state.meta.settled_ms)),
+            outage_confirmed: member.confirmed_outage().is_some(),
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),

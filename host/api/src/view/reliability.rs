@@ -233,11 +233,7 @@ impl ReliabilityView {
     /// The figures in words, for the node's owner. They mention the forecast only if there is one.
     pub fn sentences(&self) -> Vec<String> {
         let mut sentences = Vec::from_iter(self.with_bans.map(|share| format!("Its uptime is {share}.")));
-        let ForecastColumns { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent } = self.forecast;
-        sentences.extend(failures_7d.map(|failures| {
-            let failures = pluralize(&failures, "failure", "failures");
-            format!("Checked once an hour, the node had {failures} in the last 7 days.")
-        }));
+        let ForecastColumns { down_1h_percent, down_6h_percent, down_24h_percent, .. } = self.forecast;
         let chances = [down_1h_percent, down_6h_percent, down_24h_percent];
         if let [Some(hour), Some(six_hours), Some(day)] = chances.map(|chance| chance.map(Percent::chance_text)) {
             sentences.push(format!(

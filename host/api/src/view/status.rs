@@ -11,8 +11,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{
-    ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, RulesView, ServiceView,
-    name_of,
+    ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, OutageView, RulesView,
+    ServiceView, StateView, name_of,
 };
 use crate::problem::ProblemView;
 
@@ -243,6 +243,13 @@ pub struct ValidatorStatus {
 /// The status of a follower, as last received from its supers. Unknown values are null.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OwnStatus {
+    /// The state for people. It is `unknown` while the follower has no contact with a super.
+    #[serde(flatten)]
+    pub state: StateView,
+    /// Its latest 5 outages, the newest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub outages: Vec<OutageView>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`.
     pub standing: Option<Cow<'static, str>>,
     /// Why it has its standing.
@@ -277,7 +284,7 @@ pub struct OwnStatus {
     pub health: Option<HealthView>,
     /// The URL of a super's API and console, preferably of a connected one; null if no super has announced one.
     pub super_url: Option<String>,
-    /// Its current or latest incident; null if it knows of none.
+    /// Its current or latest loss of good standing; null if it knows of none. Show `outages` to people.
     pub last_incident: Option<IncidentView>,
     /// The active or next maintenance window; null if there is none.
     pub maintenance: Option<MaintenanceWindow>,

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::round::Presence;
-use kernel::{NodeId, Standing, State};
+use kernel::round::facts::ConditionCounts;
+use kernel::{NodeId, RoundRecord, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::NetworkHealth;
+use super::{NetworkHealth, NodeState};
 
 /// Counts over all members.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -22,11 +23,15 @@ pub struct MemberSummary {
     pub shown_standings: BTreeMap<String, u64>,
     /// Up to 100 members whose suspension or ban was held last; empty if no moves wait for an operator.
     pub held: Vec<HeldMember>,
-    /// The members by what they are doing.
+    /// Number of members by their `state`. States without a member are left out.
+    #[serde(default)]
+    #[schema(required = true, value_type = BTreeMap<String, u64>)]
+    pub states: BTreeMap<NodeState, u64>,
+    /// The members by the presence that policies get. An excused failure is `unknown` here, so show `states` to people.
     #[serde(default)]
     #[schema(required = true)]
     pub counts: MemberCounts,
-    /// `counts` as one line for people, such as `5 of 12 up, 6 banned, 1 retired`.
+    /// `states` as one line for people, such as `5 of 12 up, 6 down (4 banned), 1 retired`.
     #[serde(default)]
     #[schema(required = true)]
     pub text: String,
@@ -34,6 +39,80 @@ pub struct MemberSummary {
     #[serde(default)]
     #[schema(required = true)]
     pub health: NetworkHealth,
+    /// Whether the active reward policy has ever asked for points. Otherwise, promise none.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub pays: bool,
+}
+
+impl MemberSummary {
+    /// The value of the field `text`.
+    pub fn states_text(&self) -> String {
+        let total: u64 = self.states.values().sum();
+        let mut parts = Vec::new();
+        for heading in NodeState::ALL {
+            let states = self.states.iter().filter(|(state, _)| state.counts_as() == heading);
+            let sum: u64 = states.clone().map(|(_, count)| count).sum();
+            let special = states.filter(|(state, _)| **state != heading);
+            let special: Vec<String> = special.map(|(state, count)| format!("{count} {state}")).collect();
+            let detail = if special.is_empty() { String::new() } else { format!(" ({})", special.join(", ")) };
+            if heading == NodeState::Up {
+                parts.push(format!("{sum} of {total} up{detail}"));
+            } else if sum > 0 {
+                parts.push(format!("{sum} {heading}{detail}"));
+            }
+        }
+        parts.join(", ")
+    }
+}
+
+/// The members of a round by what they did, without retired, expelled and dropped ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeCounts {
+    /// They served, with or without traffic.
+    pub up: u64,
+    /// They did not serve. This includes those that were excused, banned, absent or outdated.
+    pub down: u64,
+    /// They did not serve as far as the supers saw, but the supers may be the cause.
+    pub doubtful: u64,
+    /// They did not serve during declared maintenance.
+    pub maintenance: u64,
+    /// There was no result for them.
+    pub unknown: u64,
+}
+
+impl NodeCounts {
+    /// Counts the members of one round.
+    pub fn of(record: &RoundRecord) -> Self {
+        let mut counts = Self::default();
+        counts.add_round(record);
+        counts
+    }
+
+    /// Adds the members of a round. Below feature level 8, its record has only those that had served lately.
+    pub fn add_round(&mut self, record: &RoundRecord) {
+        let all = record.facts.as_ref().and_then(|facts| facts.all);
+        let ConditionCounts { up, down, out, doubtful, maintenance, unobserved } =
+            all.unwrap_or_else(|| record.network_conditions());
+        self.up += up;
+        self.down += down + out;
+        self.doubtful += doubtful;
+        self.maintenance += maintenance;
+        self.unknown += unobserved;
+    }
+}
+
+/// Such as `up 5, down 1, unknown 0`. Doubt and maintenance are named only if they occur.
+impl std::fmt::Display for NodeCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "up {}, down {}", self.up, self.down)?;
+        for (state, count) in [(NodeState::Doubtful, self.doubtful), (NodeState::Maintenance, self.maintenance)] {
+            if count > 0 {
+                write!(f, ", {state} {count}")?;
+            }
+        }
+        write!(f, ", unknown {}", self.unknown)
+    }
 }
 
 /// A member whose suspension or ban waits for an operator.
@@ -96,25 +175,5 @@ impl MemberCounts {
         };
         *count += 1;
         member.hot.standing.name()
-    }
-
-    /// The counts besides `total` and `up` that are not 0, with their names.
-    fn others(&self) -> impl Iterator<Item = (u64, &'static str)> + use<> {
-        let others = [
-            (self.down, "down"),
-            (self.unknown, "unknown"),
-            (self.banned, "banned"),
-            (self.retired, "retired"),
-            (self.expelled, "expelled"),
-            (self.outdated, "outdated"),
-            (self.left, "absent"),
-        ];
-        others.into_iter().filter(|(count, _)| *count > 0)
-    }
-
-    /// The counts that are not 0, as one line.
-    pub fn text(&self) -> String {
-        let others = self.others().map(|(count, word)| format!("{count} {word}"));
-        std::iter::once(format!("{} of {} up", self.up, self.total)).chain(others).collect::<Vec<_>>().join(", ")
     }
 }

@@ -75,3 +75,9 @@ fn an_unreadable_part_of_a_status_is_an_error() {
     status.as_object_mut().unwrap().remove("storage");
     assert_eq!(serde_json::from_value::<Status>(status).unwrap_err().to_string(), "missing field `storage`");
 }
+
+#[test]
+fn a_state_of_a_later_release_is_unknown_and_an_earlier_release_has_none() {
+    assert_eq!(serde_json::from_value::<NodeState>(json!("asleep")).unwrap(), NodeState::Unknown);
+    assert_eq!(read_old::<NodeDetail>("NodeDetail").node.state, StateView::default());
+}

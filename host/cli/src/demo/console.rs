@@ -19,9 +19,10 @@ pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a 
   restart NAME        starts the node again with its key and disk
   break NAME          makes the member's mirror stale; its node keeps running
   repair NAME         makes the mirror fresh again
+  explain NAME        says why the member has its state, and lists its outages
   pool                lists the mirrors, and whether they may get traffic
   lag NAME 300ms      delays all messages from and to the node; 0ms ends that
-  partition A,B|C     cuts the network between A,B and C; a single side is cut off from all others
+  partition A,B|C     cuts the network between A,B and C, or around one side
   heal                ends all partitions and delays
   overclaim NAME      claims too much: the node gets nothing but a penalty
   swap SLOT FILE      replaces the `reward`, `ban`, `signing` or `check` policy; FILE may be builtin:NAME, and a config in JSON may follow
@@ -31,11 +32,12 @@ pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a 
   help                shows this list
   quit                ends the demo";
 
-const COMMANDS: [&str; 15] = [
+const COMMANDS: [&str; 16] = [
     "kill",
     "restart",
     "break",
     "repair",
+    "explain",
     "pool",
     "lag",
     "partition",
@@ -59,6 +61,8 @@ pub enum ConsoleCommand {
     Break(String),
     /// Make a follower's mirror fresh.
     Repair(String),
+    /// Explain a member's state.
+    Explain(String),
     /// List the pool.
     Pool,
     /// Delay a node's messages.
@@ -140,6 +144,7 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
         "restart" => with_name(ConsoleCommand::Restart),
         "break" => with_name(ConsoleCommand::Break),
         "repair" => with_name(ConsoleCommand::Repair),
+        "explain" => with_name(ConsoleCommand::Explain),
         "pool" => without_arguments(ConsoleCommand::Pool),
         "lag" => lag(&rest),
         "partition" => partition(&rest),
@@ -224,6 +229,7 @@ mod tests {
             "restart a",
             "break a",
             "repair a",
+            "explain a",
             "pool",
             "lag a 300ms",
             "partition a,b|c",

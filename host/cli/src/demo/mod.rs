@@ -274,6 +274,7 @@ impl Demo {
             ConsoleCommand::Restart(name) => self.cluster.restart(&name).await,
             ConsoleCommand::Break(name) => self.cluster.break_mirror(&name),
             ConsoleCommand::Repair(name) => self.cluster.repair_mirror(&name),
+            ConsoleCommand::Explain(name) => self.cluster.explain(&name).await,
             ConsoleCommand::Pool => {
                 self.cluster.read(|state| self.pool.list(state)).ok_or_else(|| self.cluster.no_super_runs())
             }

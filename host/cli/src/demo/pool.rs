@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::text::sort_text;
+use api::view::StateView;
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckOutcome;
@@ -18,7 +19,7 @@ const MAX_NAMES: usize = 3;
 /// What the screen has reported so far, so that only changes get a line.
 #[derive(Debug, Default)]
 pub struct PoolWatch {
-    listed: BTreeSet<NodeId>,
+    pooled: BTreeSet<NodeId>,
     /// The members whose last check failed. They stay during a ban, in which no checks run.
     failures: BTreeMap<NodeId, FailedCheck>,
 }
@@ -61,15 +62,15 @@ impl PoolWatch {
     }
 
     fn record_pool(&mut self, state: &State) -> Option<String> {
-        let before = std::mem::replace(&mut self.listed, state.pool().iter().map(|entry| *entry.node).collect());
-        let changes = [("added", self.listed.difference(&before)), ("removed", before.difference(&self.listed))];
+        let before = std::mem::replace(&mut self.pooled, state.pool().iter().map(|entry| *entry.node).collect());
+        let changes = [("added", self.pooled.difference(&before)), ("removed", before.difference(&self.pooled))];
         let changes: String = changes
             .into_iter()
             .map(|(verb, nodes)| (verb, nodes.copied().collect::<Vec<_>>()))
             .filter(|(_, nodes)| !nodes.is_empty())
             .map(|(verb, nodes)| format!("; {verb} {}", names(state, &nodes, MAX_NAMES)))
             .collect();
-        (!changes.is_empty()).then(|| format!("pool        {}{changes}", size(self.listed.len())))
+        (!changes.is_empty()).then(|| format!("pool        {}{changes}", size(self.pooled.len())))
     }
 
     /// The line above the table: the pool's size, and the main reason of failed checks. `None` if checks are off.
@@ -100,24 +101,25 @@ impl PoolWatch {
         if state.check_mode() == CheckMode::Off {
             return "the pool is empty, because `checks.mode` is off".into();
         }
-        let listed: BTreeSet<&NodeId> = state.pool().iter().map(|entry| entry.node).collect();
+        let pooled: BTreeSet<&NodeId> = state.pool().iter().map(|entry| entry.node).collect();
         let mut members: Vec<_> =
             state.members.iter().map(|(node, member)| (name(state, node), node, member)).collect();
-        members.sort_by_cached_key(|(name, node, _)| (listed.contains(node), sort_text(name)));
+        members.sort_by_cached_key(|(name, node, _)| (pooled.contains(node), sort_text(name)));
         let mut table = Columns::new(&["name", "endpoint", "in the pool"]);
         for (name, node, member) in members {
-            let answer = match (listed.contains(node), self.failures.get(node).map(|failure| &failure.reason)) {
+            let answer = match (pooled.contains(node), self.failures.get(node).map(|failure| &failure.reason)) {
                 (true, None) => "yes".into(),
                 (true, Some(reason)) => format!("yes, but {reason}"),
                 (false, Some(reason)) => format!("no: {reason}"),
-                (false, None) if !member.hot.standing.is_paid() => format!("no: {}", member.hot.standing.name()),
-                (false, None) if !member.hot.trusted_up => "no: not seen up".into(),
-                (false, None) => "no".into(),
+                (false, None) => match StateView::of(node, member, None, false, state).state_cause {
+                    Some(cause) => format!("no: {cause}"),
+                    None => "no".into(),
+                },
             };
             let endpoint = member.profile.endpoint().map_or_else(|| NONE.into(), |endpoint| endpoint.to_string());
             table.row([name, endpoint, answer]);
         }
-        format!("{}{} may get traffic; programs read /v1/pool", table.whole_text("no followers"), size(listed.len()))
+        format!("{}{} may get traffic; programs read /v1/pool", table.whole_text("no followers"), size(pooled.len()))
     }
 }
 

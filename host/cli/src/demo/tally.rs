@@ -1,6 +1,6 @@
 //! Turns events into lines of text, and counts them for the summary.
 
-use api::view::{MoveView, operator_name};
+use api::view::{MoveView, NodeCounts, operator_name};
 use kernel::policies::decide::Slot;
 use kernel::records::order::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
@@ -111,12 +111,9 @@ impl Tally {
         self.rounds += 1;
         self.suspect += u64::from(is_suspect);
         self.points += record.issued.0;
-        let (up, down, unknown) = record.counts;
+        let counts = NodeCounts::of(record);
         let suspect = if is_suspect { ", suspect: no strikes" } else { "" };
-        let mut lines = vec![format!(
-            "round {:<5} up {up}, down {down}, unknown {unknown}, issued {}{suspect}",
-            record.round.0, record.issued
-        )];
+        let mut lines = vec![format!("round {:<5} {counts}, issued {}{suspect}", record.round.0, record.issued)];
         for part in &record.slots {
             if let Some(fault) = &part.fault {
                 let effect =

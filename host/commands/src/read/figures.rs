@@ -15,7 +15,8 @@ pub struct Figure {
 const FIGURES: [Figure; 4] = [
     Figure {
         name: "failures_7d",
-        heading: "failures 7 d",
+        // The forecast looks once an hour, and skips excused rounds. So this is not the number of outages.
+        heading: "hourly drops 7 d",
         read: |node| node.forecast.failures_7d.map(|count| count.to_string()),
     },
     Figure {

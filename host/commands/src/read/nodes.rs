@@ -1,4 +1,4 @@
-//! `pingward nodes`: shows the nodes of the network and their standing.
+//! `pingward nodes`: shows the nodes of the network and their states.
 
 mod remove;
 mod set;
@@ -7,7 +7,6 @@ use api::view::{self, NodeDetail, NodeView, UptimeShare};
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
 use kernel::members::list::is_member_name;
-use kernel::round::facts::{Condition, Observation};
 use remove::RemoveNodes;
 use serde::Deserialize;
 use set::SetNode;
@@ -17,11 +16,11 @@ use crate::client::{ApiClient, decode, query_text};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::{PageOptions, ReadOptions, read_by_name};
-use crate::read::checks;
 use crate::read::figures::known_figures;
+use crate::read::{checks, state};
 use crate::text::{Columns, NONE, duration_text, field, note, pairs, print, rtt, short, time};
 
-const UNCLAIMED: &str = "none, so it earns nothing; `pingward explain NODE` says how to claim it";
+const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to claim the node";
 
 /// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
@@ -34,7 +33,7 @@ const UNCLAIMED: &str = "none, so it earns nothing; `pingward explain NODE` says
   pingward nodes --role validator
   pingward nodes --list mirrors --label country=DE
   pingward nodes --sort=-joined_round
-  pingward nodes --sort=-failures_7d
+  pingward nodes --sort best
   pingward nodes set follower-1 --class 2
   pingward nodes remove --absent-for 7d --dry-run"
 )]
@@ -70,7 +69,7 @@ pub struct Nodes {
     /// Show only nodes with this label; if you repeat the option, all must match
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<LabelFilter>,
-    /// Sort by a field such as name, failures_7d or down_6h_percent; with a `-` before it, in reverse
+    /// Sort by a field such as best, name or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
     #[command(subcommand)]
@@ -183,17 +182,9 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
     sorted_nodes_text(nodes, None)
 }
 
-/// A follower's last round in the words of the console; `None` for other roles, and from an older super.
-fn condition_text(node: &NodeView) -> Option<&str> {
-    let name = node.condition.as_deref()?;
-    let has_failed_check = node.observation.as_deref().and_then(Observation::parse) == Some(Observation::FailedCheck);
-    Some(match Condition::parse(name) {
-        _ if node.list.as_ref().is_some_and(|list| list.dropped) => "dropped",
-        Some(Condition::Down) if has_failed_check => "check failed",
-        Some(Condition::Unobserved) => "unknown",
-        Some(Condition::Out) => "absent",
-        Some(Condition::Up | Condition::Down | Condition::Doubtful | Condition::Maintenance) | None => name,
-    })
+/// A super of an earlier release sends no state, but perhaps the condition of the last round.
+fn state_word(node: &NodeView) -> Option<String> {
+    node.state.state.map(|state| state.to_string()).or_else(|| node.condition.as_deref().map(String::from))
 }
 
 /// The API gives a node from a list the role `follower`, although it runs none.
@@ -202,6 +193,14 @@ fn role_text(node: &NodeView) -> String {
 }
 
 fn standing_text(node: &NodeView) -> String {
+    let standing = node.standing.as_deref().unwrap_or_default();
+    let is_hidden = match node.state.state {
+        Some(state) => state.hides_standing(standing, node.last_served_ms.is_some()),
+        None => node.expelled || node.retired || node.outdated.is_some(),
+    };
+    if is_hidden {
+        return NONE.into();
+    }
     if node.ban_ended { "ban ended".into() } else { field(&node.standing) }
 }
 
@@ -210,13 +209,13 @@ fn labels_text(node: &NodeView) -> String {
     field(&labels)
 }
 
-/// The table of nodes. It has the most useful figures about failures and forecast, and the one that it is sorted by.
+/// The table of nodes. It has the most useful figure of the forecast, and the one that it is sorted by.
 fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
-    let shown = ["failures_7d", "down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let shown = ["down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
     let figures = known_figures(nodes, |name| shown.contains(&name));
     let mut headings = vec!["name", "key", "role"];
-    let has_conditions = nodes.iter().any(|node| node.condition.is_some());
-    headings.extend(has_conditions.then_some("state"));
+    let has_states = nodes.iter().any(|node| state_word(node).is_some());
+    headings.extend(has_states.then_some("state"));
     headings.push("standing");
     let has_lists = nodes.iter().any(|node| node.list.is_some());
     let has_pings = !has_lists || nodes.iter().any(|node| node.standing.is_some() && node.list.is_none());
@@ -229,16 +228,8 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
     for node in nodes {
         let mut cells = vec![field(&node.name), short(&node.node), role_text(node)];
-        cells.extend(has_conditions.then(|| field(&condition_text(node).map(String::from))));
-        cells.push(if node.expelled {
-            "expelled".into()
-        } else if node.retired {
-            "retired".into()
-        } else if node.outdated.is_some() {
-            "outdated".into()
-        } else {
-            standing_text(node)
-        });
+        cells.extend(has_states.then(|| field(&state_word(node))));
+        cells.push(standing_text(node));
         if has_pings {
             let stream = if node.connected { "open" } else { NONE };
             cells.extend([stream.into(), duration_text(node.last_answer_ago_ms), rtt(node.rtt_us)]);
@@ -257,11 +248,10 @@ struct Days {
     total: Option<UptimeShare>,
 }
 
-fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
+pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     let node = &detail.node;
     let is_unclaimed = node.list.is_some() && node.owner.is_none();
-    let is_serving = node.condition.as_deref().is_none_or(|name| name == Condition::Up.name());
-    let last_served = (!is_serving).then(|| node.last_served_ms.map_or_else(|| "never".into(), time));
+    let has_never_served = node.condition.is_some() && node.last_served_ms.is_none();
     let excuse = node.excuse.as_ref().map(|excuse| {
         let until = excuse.until_round.map(|round| format!(", until round {round}")).unwrap_or_default();
         format!("{}{until}", field(&excuse.kind))
@@ -272,16 +262,21 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("role", role_text(node)),
         ("list", field(&node.list.as_ref().map(|list| format!("{}, with the id {}", list.name, list.id)))),
         ("labels", labels_text(node)),
-        ("state", field(&condition_text(node).map(String::from))),
-        ("last up", field(&last_served)),
-        ("cause", field(&detail.cause.as_ref().map(|cause| cause.text.clone()))),
+    ];
+    rows.extend(state::rows(&node.state));
+    if node.state.state.is_none() {
+        rows.push(("state", field(&state_word(node))));
+        rows.extend(detail.cause.as_ref().map(|cause| ("cause", field(&cause.text))));
+    }
+    rows.extend(has_never_served.then(|| ("last up", "never".into())));
+    rows.extend([
         ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
         ("excuse", field(&excuse)),
         ("standing", standing_text(node)),
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
         ("warning", field(&detail.warning)),
-    ];
+    ]);
     if let Some(ban) = &detail.ban {
         let end = if ban.over {
             "over: the node may return, on probation".into()
@@ -313,7 +308,7 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address) + refusal)));
     rows.extend(checks::node_rows(detail));
     rows.extend(uptime.map(|share| ("uptime", share.to_string())));
-    let figures = known_figures(std::slice::from_ref(node), |_| true);
+    let figures = known_figures(std::slice::from_ref(node), |name| name != "failures_7d");
     rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
     if let Some(accepted) = &node.outdated {
         let version = field(&node.version);
@@ -348,8 +343,14 @@ fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use api::view::{NodeState, StateView};
+
     use super::*;
     use crate::text::testing::{KEY, check};
+
+    fn in_state(state: NodeState) -> StateView {
+        StateView { state: Some(state), ..StateView::default() }
+    }
 
     fn follower() -> NodeView {
         NodeView {
@@ -384,7 +385,8 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
             name: Some("a.org".into()),
             list: Some(view::ListMembership { name: "mirrors".into(), id: "a.org/debian".into(), dropped }),
             labels: [("country".into(), "DE".into())].into(),
-            condition: Some("up".into()),
+            state: in_state(if dropped { NodeState::Dropped } else { NodeState::Up }),
+            last_served_ms: Some(1),
             ..follower()
         };
         check(
@@ -392,12 +394,12 @@ follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
             "
 name   key       role    state    standing  list     labels
 a.org  8a88e3dd  listed  up       good      mirrors  country=DE
-a.org  8a88e3dd  listed  dropped  good      mirrors  country=DE
+a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
 ",
         );
         assert!(nodes_text(&[listed(false), follower()]).contains("last pong"));
         let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
-        for row in ["mirrors, with the id a.org/debian", "country=DE", "none, so it earns nothing"] {
+        for row in ["mirrors, with the id a.org/debian", "country=DE", "how to claim the node"] {
             assert!(text.contains(row), "{text}");
         }
         assert!(!text.contains("stream") && !text.contains("follower"), "{text}");
@@ -418,7 +420,7 @@ a.org  8a88e3dd  listed  dropped  good      mirrors  country=DE
     #[test]
     fn an_excused_dead_node_is_not_just_good() {
         let node = NodeView {
-            condition: Some("doubtful".into()),
+            state: StateView { state_since_ms: Some(1_000), ..in_state(NodeState::Doubtful) },
             excuse: Some(view::explanation::RoundExcuse {
                 kind: "reconnecting".into(),
                 reason: "".into(),
@@ -433,17 +435,25 @@ a.org  8a88e3dd  listed  dropped  good      mirrors  country=DE
         assert!(table.contains("follower  doubtful  good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         let rows =
-            "state         doubtful\nlast up       1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
+            "state         doubtful\nsince         1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
         assert!(text.contains(rows), "{text}");
     }
 
     #[test]
     fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
         let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
-        let table = nodes_text(std::slice::from_ref(&node));
+        let table = nodes_text(&[NodeView { state: in_state(NodeState::Outdated), ..node.clone() }]);
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         assert!(text.contains("the node has protocol 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
+    }
+
+    #[test]
+    fn a_node_that_never_worked_or_is_expelled_at_an_earlier_release_is_not_good() {
+        let never = NodeView { state: in_state(NodeState::Down), ..follower() };
+        let expelled = NodeView { condition: Some("out".into()), expelled: true, ..follower() };
+        let table = nodes_text(&[never, expelled]);
+        assert!(table.contains(" down ") && table.contains(" out ") && !table.contains("good"), "{table}");
     }
 
     #[test]

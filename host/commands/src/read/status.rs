@@ -1,11 +1,10 @@
 //! `status`: shows one node.
 
-use api::notify::after_standing;
-use api::view::{self, Alert, ComingRule, GroupStatus, IncidentView, MemberSummary, OwnStatus, RulesView, SlotRules};
+use api::view::{self, Alert, ComingRule, GroupStatus, MemberSummary, OwnStatus, RulesView, SlotRules};
 use clap::Args;
 use kernel::PolicyEventKind;
 
-use super::checks;
+use super::{checks, state};
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
@@ -18,7 +17,7 @@ use crate::{block_on, renaming};
 /// Show how a running node is doing
 ///
 /// For a super, this begins with the health of the network and ends with the alerts. For a follower, it has the
-/// standing, points and policies. `pingward nodes` lists the nodes of the network.
+/// state, outages, points and policies. `pingward nodes` lists the nodes of the network.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward status
@@ -56,7 +55,7 @@ fn health_text(health: &view::NetworkHealth) -> String {
     lines + "\n"
 }
 
-fn status_text(status: &view::Status) -> String {
+pub fn status_text(status: &view::Status) -> String {
     let mut rows = vec![
         ("node", field(&status.node)),
         ("name", field(&status.name)),
@@ -94,15 +93,20 @@ type Rows = Vec<(&'static str, String)>;
 
 /// `settled` is the last settled round that the follower knows.
 fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
-    let mut rows = vec![
-        ("standing", field(&own.standing)),
+    let has_served = !own.outages.iter().any(|outage| outage.never_served && outage.until_ms.is_none());
+    let is_hidden = |standing: &str| own.state.state.is_some_and(|state| state.hides_standing(standing, has_served));
+    let mut rows = state::rows(&own.state);
+    rows.extend([
+        ("standing", field(&own.standing.clone().filter(|standing| !is_hidden(standing)))),
         ("reason", field(&own.reason)),
         ("balance", field(&own.earned)),
         ("wallet", field(&own.wallet)),
         ("warning", field(&own.warning)),
         ("returns", time(own.earliest_return)),
-    ];
-    rows.extend(own.last_incident.as_ref().map(|incident| ("last incident", incident_text(incident))));
+    ]);
+    for (at, outage) in own.outages.iter().enumerate() {
+        rows.push((if at == 0 { "outages" } else { "" }, field(&outage.text())));
+    }
     rows.extend(own.maintenance.as_ref().map(|window| {
         ("maintenance", format!("{} from {} to {}", field(&window.status), time(window.start_ms), time(window.end_ms)))
     }));
@@ -121,12 +125,6 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     rows
 }
 
-fn incident_text(incident: &IncidentView) -> String {
-    let why = after_standing(&incident.standing, incident.reason.as_deref());
-    let end = incident.ended_ms.map(|ms| format!("; over since {}", time(ms))).unwrap_or_default();
-    field(&format!("{}, {}{why}{end}", time(incident.time_ms), incident.standing))
-}
-
 fn super_rows(group: &GroupStatus) -> Rows {
     let voters = field(&group.voters);
     let mut rows = vec![
@@ -141,8 +139,8 @@ fn super_rows(group: &GroupStatus) -> Rows {
     if let Some(history) = &group.history {
         rows.push(("history", history.text()));
         // A limit that is too low is listed with the alerts once it has lasted for some seconds.
-        let is_listed = |warning: &&Alert| group.alerts.iter().any(|alert| alert.code == warning.code);
-        if let Some(warning) = history.warning.as_ref().filter(|warning| !is_listed(warning)) {
+        let is_alert = |warning: &&Alert| group.alerts.iter().any(|alert| alert.code == warning.code);
+        if let Some(warning) = history.warning.as_ref().filter(|warning| !is_alert(warning)) {
             rows.extend([("warning", warning.summary.clone()), ("hint", warning.hint.clone())]);
         }
     }

@@ -224,7 +224,8 @@ mod tests {
             wallet: Points(0),
             until: Some(RoundId(9)),
         };
-        let report = FollowerStatus { status, until_ms: Some(0), warning: None, checks: None, maintenance: None };
+        let report =
+            FollowerStatus { status, until_ms: Some(0), warning: None, checks: None, maintenance: None, state: None };
         assert_eq!(
             describe_standing(&report),
             "suspended: missed 3 in a row; pinged and not paid; earliest return after round 9, about \

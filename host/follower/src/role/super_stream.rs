@@ -205,6 +205,9 @@ impl SuperStream<'_> {
             tracing::warn!("{}", messages::describe_clock(off_ms, cluster_off_ms));
         }
         let was_refused = shared.view.borrow().refused.is_some();
+        if !shared.view.borrow().is_attached() {
+            shared.view.send_modify(|view| view.is_status_old = true);
+        }
         shared.update_selector(|selector| {
             selector.update_addresses(known);
             selector.handle_welcome(self.to, &welcome);
@@ -386,6 +389,7 @@ impl SuperStream<'_> {
                 self.shared.settings.metrics.rounds_missed.inc();
             }
             view.status = Some(report);
+            view.is_status_old = false;
         });
     }
 }

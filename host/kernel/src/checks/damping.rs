@@ -52,7 +52,7 @@ impl Damping {
         Some(Self { is_failing: false, was_silent: false, ..before })
     }
 
-    /// The first round in which it may be listed again: the 1st, 4th, 16th or 64th since its recovery.
+    /// The first round in which it may be in the pool again: the 1st, 4th, 16th or 64th since its recovery.
     pub(crate) fn return_round(self, settings: &Settings) -> RoundId {
         let rounds = 4_u64.saturating_pow(self.recoveries.saturating_sub(1).into());
         let longest = STEADY_ROUNDS.min(MAX_WAIT_MS / settings.interval_ms.max(1));

@@ -11,7 +11,7 @@ use crate::{Ip, RoundId, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
-    /// With the address for its [`Listing`](super::pool::Listing).
+    /// With the address for its [`PoolPlace`](super::pool::PoolPlace).
     Passed(Option<Ip>),
     /// It was working, and fails together with most others.
     Shared(Symptom),
@@ -61,12 +61,12 @@ impl Finding {
         if outcome != CheckOutcome::Passed {
             return Self::NoResult;
         }
-        let Some(ip) = listable_address(member, data, checks, at) else {
+        let Some(ip) = pool_address(member, data, checks, at) else {
             // The pass may be too early for a new endpoint, or at an address that the supers did not report. A failure
-            // beside it counts only at the listed address, because another super may use another address family.
+            // beside it counts only at the published address, because another super may use another address family.
             let has_failed = data
-                .listing
-                .is_some_and(|listing| checks.failures(at).any(|(seat, _)| was_tried_at(checks, seat, at, listing.ip)));
+                .place
+                .is_some_and(|place| checks.failures(at).any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
             return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
         };
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
@@ -102,28 +102,23 @@ impl Finding {
     }
 }
 
-/// Whether a super's failed check may have been at the address of a listing, which is `None` for an approved endpoint.
+/// Whether a super's failed check may have been at the address of a place, which is `None` for an approved endpoint.
 fn was_tried_at(checks: &CheckReport, seat: Seat, at: usize, ip: Option<Ip>) -> bool {
     ip.is_none() || checks.address_of(seat, at).is_none_or(|tried| Some(tried) == ip)
 }
 
-/// The address for the listing of a member that has passed at some super; `None` if that pass does not list it.
-pub(crate) fn listable_address(
-    member: &Member,
-    data: &ServiceData,
-    checks: &CheckReport,
-    at: usize,
-) -> Option<Option<Ip>> {
-    let is_listed = data.listing.is_some();
+/// The address for the place of a member that has passed at some super; `None` if that pass gives it no place.
+pub(crate) fn pool_address(member: &Member, data: &ServiceData, checks: &CheckReport, at: usize) -> Option<Option<Ip>> {
+    let has_place = data.place.is_some();
     let is_present = match member.hot.presence {
         Presence::Up => true,
-        Presence::Unknown => is_listed,
+        Presence::Unknown => has_place,
         Presence::Down => false,
     };
-    // The round may have opened before the endpoint changed. Any other change than a move of the listing ends the
-    // listing.
+    // The round may have opened before the endpoint changed. A member loses its place with any change other than
+    // a move of that place.
     let is_same_endpoint = data.since < checks.base;
-    if !is_present || !(is_same_endpoint || is_listed) {
+    if !is_present || !(is_same_endpoint || has_place) {
         return None;
     }
     passed_address(&member.profile, checks, at, is_same_endpoint)

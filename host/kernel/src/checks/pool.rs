@@ -1,12 +1,12 @@
 //! The pool: the checked endpoints that get traffic. See `protocol.md#pool`.
 //!
 //! Traffic goes to what serves best, whatever [blame](crate::round::blame) decides, in trusted and suspect rounds alike:
-//! 1. A member that passes is listed at the address where it passed, unless it has to [wait](super::damping).
+//! 1. A member that passes is in the pool at the address where it passed, unless it has to [wait](super::damping).
 //! 2. A member that fails leaves at once, unless the failure has a [common cause](super::common_cause) and no other
 //!    member serves better.
 //! 3. A member without a result stays for [`PASS_ROUNDS`], and for as long as no other member works.
 //!
-//! The pool is [old](State::old_pool) while it lists a member without a current pass.
+//! The pool is [old](State::old_pool) while it has a member without a current pass.
 //!
 //! A round writes only the members whose place changes.
 
@@ -34,13 +34,13 @@ pub struct PoolEntry<'a> {
     pub endpoint: Endpoint,
     /// The address of the endpoint, or that at which its name passed; `None` until a super has reported that.
     pub address: Option<Ip>,
-    /// Whether it is listed without a current pass.
+    /// Whether it is in the pool without a current pass.
     pub is_old: bool,
 }
 
 /// A member's place in the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Listing {
+pub struct PoolPlace {
     /// The address at which its declared service passed; `None` for an approved endpoint.
     #[n(0)]
     pub ip: Option<Ip>,
@@ -52,7 +52,7 @@ pub struct Listing {
     pub is_old: bool,
 }
 
-impl Listing {
+impl PoolPlace {
     /// The place of a member that has just passed.
     pub(crate) const fn current(ip: Option<Ip>) -> Self {
         Self { ip, passed: None, is_old: false }
@@ -63,13 +63,13 @@ impl Listing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum OldCause {
-    /// Members are listed although they fail, because they do so together.
+    /// Members are in the pool although they fail, because they do so together.
     #[n(0)]
     AllFailed,
-    /// Members are listed that have had no result for a while, or since an outage of the supers.
+    /// The pool has members that have had no result for a while, or since an outage of the supers.
     #[n(1)]
     Unchecked,
-    /// Members are listed whose services have not replied since a restore.
+    /// The pool has members whose services have not replied since a restore.
     #[n(2)]
     Restored,
 }
@@ -97,7 +97,7 @@ impl Renewal {
     }
 }
 
-/// A pool that lists members without a current pass.
+/// A pool that has members without a current pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldPool {
     /// The last round after which the pool was current.
@@ -146,7 +146,7 @@ impl Field {
 }
 
 impl State {
-    /// The listed members, in order of key. Left out are those that are suspended, leaving, or in maintenance now or in the
+    /// The members in the pool, in order of key. Left out are those that are suspended, leaving, or in maintenance now or in the
     /// next round. Empty while checks are off.
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
         let mut entries = Vec::new();
@@ -168,9 +168,10 @@ impl State {
         entries
     }
 
-    fn is_in_pool(&self, member: &Member) -> bool {
+    /// Whether a member gets traffic. If two such members have the same endpoint, [`Self::pool`] has only the first.
+    pub fn is_in_pool(&self, member: &Member) -> bool {
         let has_place = if self.has_level(FeatureLevel::SIX) {
-            member.keeps_place() && member.profile.listing().is_some()
+            member.keeps_place() && member.profile.place().is_some()
         } else {
             member.has_trusted_pass()
         };
@@ -182,7 +183,7 @@ impl State {
         let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {
             renewal.is_interrupted || renewal.missed.is_some() && !self.has_level(FeatureLevel::SEVEN)
         });
-        are_all_old || member.profile.listing().is_some_and(|listing| listing.is_old)
+        are_all_old || member.profile.place().is_some_and(|place| place.is_old)
     }
 
     pub(crate) fn may_serve(&self, member: &Member) -> bool {
@@ -218,58 +219,63 @@ impl State {
         let round = record.round;
         let field = self.field(findings, round);
         let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
-        let mut lists_failure = false;
-        let mut lists_unchecked = false;
+        let mut keeps_failure = false;
+        let mut keeps_unchecked = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let damping = finding.damping(data.damping, round);
             let is_steady = Damping::is_steady(damping, &self.meta.settings, round);
             let last_place = match finding {
-                Finding::Passed(ip) => Some(Listing::current(*ip)),
+                Finding::Passed(ip) => Some(PoolPlace::current(*ip)),
                 Finding::Shared(_)
                 | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
                 | Finding::Gone
                 | Finding::NoResult => data.last_place(),
             };
-            let listing = match finding {
+            let place = match finding {
                 // A few steady members must not get the traffic of many.
                 Finding::Passed(_) if is_steady || field.steady < field.waiting => last_place,
                 // It may have left in the first round of the failure, when most others still passed.
-                Finding::Shared(symptom) if field.is_best(*symptom) && (is_steady || data.listing.is_some()) => {
-                    last_place.map(|place| Listing { is_old: true, ..Listing::current(place.ip) })
+                Finding::Shared(symptom) if field.is_best(*symptom) && (is_steady || data.place.is_some()) => {
+                    last_place.map(|place| PoolPlace { is_old: true, ..PoolPlace::current(place.ip) })
                 }
                 Finding::NoResult if field.has_working => {
-                    data.listing.and_then(|listing| without_result(listing, round, is_interrupted))
+                    data.place.and_then(|place| without_result(place, round, is_interrupted))
                 }
-                Finding::NoResult => data.listing,
+                Finding::NoResult => data.place,
                 Finding::Passed(_)
                 | Finding::Shared(_)
                 | Finding::CatchingUp { .. }
                 | Finding::Failed { .. }
                 | Finding::Gone => None,
             };
-            let withdrawn = if listing.is_some() { None } else { last_place.map(|place| Listing::current(place.ip)) };
-            if let Some(listing) = listing {
-                lists_failure |= matches!(finding, Finding::Shared(_));
-                lists_unchecked |= listing.is_old && *finding == Finding::NoResult;
+            let withdrawn = if place.is_some() { None } else { last_place.map(|place| PoolPlace::current(place.ip)) };
+            if let Some(place) = place {
+                keeps_failure |= matches!(finding, Finding::Shared(_));
+                keeps_unchecked |= place.is_old && *finding == Finding::NoResult;
             }
-            if (data.listing, data.withdrawn, data.damping) != (listing, withdrawn, damping) {
-                member.profile.move_listing(self.meta.settled, |data| {
-                    data.listing = listing;
+            if (data.place, data.withdrawn, data.damping) != (place, withdrawn, damping) {
+                if data.place.is_some() != place.is_some() && member.hot.standing.is_paid() {
+                    // Like an outage, the change counts from the start of its round.
+                    let start_ms = record.now_ms.saturating_sub(self.meta.settings.interval_ms);
+                    member.note_restriction_change(self.meta.level, start_ms);
+                }
+                member.profile.move_place(self.meta.settled, |data| {
+                    data.place = place;
                     data.withdrawn = withdrawn;
                     data.damping = damping;
                 });
                 fx.store_profile(*node, member);
             }
         }
-        if field.has_pass && !lists_failure && !lists_unchecked {
+        if field.has_pass && !keeps_failure && !keeps_unchecked {
             self.meta.pool_renewal = Some(Renewal::new(round, record.now_ms));
         } else if let Some(renewal) = &mut self.meta.pool_renewal {
             renewal.is_interrupted = !field.has_working;
-            let is_from_backup = renewal.missed == Some(OldCause::Restored) && (lists_unchecked || !field.has_working);
+            let is_from_backup = renewal.missed == Some(OldCause::Restored) && (keeps_unchecked || !field.has_working);
             if !is_from_backup {
-                renewal.missed = Some(if lists_failure { OldCause::AllFailed } else { OldCause::Unchecked });
+                renewal.missed = Some(if keeps_failure { OldCause::AllFailed } else { OldCause::Unchecked });
             }
         }
     }
@@ -299,13 +305,13 @@ impl State {
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
         let marks_old_places = self.has_level(FeatureLevel::SEVEN);
         for (node, member) in self.members.iter_mut() {
-            if member.profile.listing().is_none() || member.keeps_place() {
+            if member.profile.place().is_none() || member.keeps_place() {
                 continue;
             }
             if marks_old_places {
-                member.profile.move_listing(self.meta.settled, |data| data.listing = None);
+                member.profile.move_place(self.meta.settled, |data| data.place = None);
             } else {
-                member.profile.set_listing(self.meta.settled, None, None);
+                member.profile.set_place(self.meta.settled, None, None);
             }
             fx.store_profile(*node, member);
         }
@@ -316,12 +322,12 @@ impl State {
     }
 }
 
-/// The place of a listed member that has no result in a round in which others work.
-fn without_result(listing: Listing, round: RoundId, is_interrupted: bool) -> Option<Listing> {
+/// The place of a member of the pool that has no result in a round in which others work.
+fn without_result(place: PoolPlace, round: RoundId, is_interrupted: bool) -> Option<PoolPlace> {
     // After an interruption, members reconnect over several rounds, and the first one must not get all the traffic.
-    let passed = listing.passed.unwrap_or(RoundId(round.0.saturating_sub(1)));
+    let passed = place.passed.unwrap_or(RoundId(round.0.saturating_sub(1)));
     if round.since(passed) >= PASS_ROUNDS {
         return None;
     }
-    Some(Listing { ip: listing.ip, passed: Some(passed), is_old: listing.is_old || is_interrupted })
+    Some(PoolPlace { ip: place.ip, passed: Some(passed), is_old: place.is_old || is_interrupted })
 }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use super::damping::Damping;
 use super::exchange::Transport;
 use super::failure::Failure;
-use super::pool::Listing;
+use super::pool::PoolPlace;
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
@@ -304,10 +304,10 @@ pub struct ServiceData {
     pub patience_used: u8,
     /// Its place in the pool.
     #[n(6)]
-    pub listing: Option<Listing>,
+    pub place: Option<PoolPlace>,
     /// While it has no place: the one at which this endpoint passed last.
     #[n(10)]
-    pub withdrawn: Option<Listing>,
+    pub withdrawn: Option<PoolPlace>,
     #[n(11)]
     pub damping: Option<Damping>,
     /// If the endpoint has a name: an address at which it passed its last check. Load balancers get this instead of the name.
@@ -321,7 +321,7 @@ pub struct ServiceData {
     #[n(7)]
     pub(crate) relapses: Option<legacy::pool::Relapses>,
     #[n(8)]
-    pub(crate) former_listing: Option<(Ip, RoundId)>,
+    pub(crate) former_place: Option<(Ip, RoundId)>,
 }
 
 impl ServiceData {
@@ -342,8 +342,8 @@ impl ServiceData {
     }
 
     /// Its place in the pool, or else the one that it has lost.
-    pub(crate) fn last_place(&self) -> Option<Listing> {
-        self.listing.or(self.withdrawn)
+    pub(crate) fn last_place(&self) -> Option<PoolPlace> {
+        self.place.or(self.withdrawn)
     }
 }
 
@@ -355,9 +355,9 @@ impl Profile {
         data.approved.clone().or_else(declared)
     }
 
-    /// The address of the declared service: that at which it is listed, or else that of the last hello.
+    /// The address of the declared service: that at which it is in the pool, or else that of the last hello.
     pub(crate) fn service_ip(&self) -> Ip {
-        self.listing().and_then(|listing| listing.ip).unwrap_or(self.ip)
+        self.place().and_then(|place| place.ip).unwrap_or(self.ip)
     }
 
     /// Whether its endpoint has this address, and not another one or a name.
@@ -365,8 +365,8 @@ impl Profile {
         self.endpoint().is_some_and(|endpoint| endpoint.host == Host::Ip(ip))
     }
 
-    pub(crate) fn listing(&self) -> Option<Listing> {
-        self.service.as_deref()?.listing
+    pub(crate) fn place(&self) -> Option<PoolPlace> {
+        self.service.as_deref()?.place
     }
 
     /// The service of its last hello.
@@ -389,7 +389,7 @@ impl Profile {
             && let Some(data) = &mut self.service
         {
             data.since = settled;
-            data.listing = None;
+            data.place = None;
             data.withdrawn = None;
             data.resolved = None;
             data.has_passed = None;
@@ -397,7 +397,7 @@ impl Profile {
     }
 
     /// Changes its place in the pool. That may move the endpoint, to an address that the open rounds do not expect.
-    pub(crate) fn move_listing(&mut self, settled: RoundId, change: impl FnOnce(&mut ServiceData)) {
+    pub(crate) fn move_place(&mut self, settled: RoundId, change: impl FnOnce(&mut ServiceData)) {
         let before = self.endpoint();
         if let Some(data) = &mut self.service {
             change(data);

@@ -144,7 +144,7 @@ impl State {
         for (node, member) in self.members.iter_mut() {
             if member.profile.service.is_some() || member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = None;
-                member.profile.move_listing(self.meta.settled, |data| *data = data.without_results());
+                member.profile.move_place(self.meta.settled, |data| *data = data.without_results());
                 fx.store_profile(*node, member);
             }
         }

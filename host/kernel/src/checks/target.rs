@@ -58,7 +58,7 @@ impl Targets {
                     resolved: member.profile.service.as_ref().map(|data| data.resolved).filter(|_| publishes_address),
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
-                    is_in_pool: member.profile.listing().is_some(),
+                    is_in_pool: member.profile.place().is_some(),
                     is_listed: member.is_listed(),
                 }));
             } else {

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::checks::damping::STEADY_ROUNDS;
-use crate::checks::finding::listable_address;
-use crate::checks::pool::{Listing, OldCause, PASS_ROUNDS, Renewal};
+use crate::checks::finding::pool_address;
+use crate::checks::pool::{OldCause, PASS_ROUNDS, PoolPlace, Renewal};
 use crate::checks::report::CheckReport;
 use crate::checks::result::{CheckOutcome, HostReason};
 use crate::checks::service::ServiceData;
@@ -48,7 +48,7 @@ impl Relapses {
 /// What a round shows about a member's place in the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Finding {
-    /// With the address for its [`Listing`].
+    /// With the address for its [`PoolPlace`].
     Passed(Option<Ip>),
     /// A reply is wrong if the component has failed it.
     Failed {
@@ -65,7 +65,7 @@ impl Finding {
     /// The finding for the member at a position of the queue, whose presence is that of this round.
     fn of(member: &Member, data: &ServiceData, checks: &CheckReport, at: usize, is_trusted: bool) -> Self {
         let has_passed = checks.outcome(at) == CheckOutcome::Passed;
-        if has_passed && let Some(ip) = listable_address(member, data, checks, at) {
+        if has_passed && let Some(ip) = pool_address(member, data, checks, at) {
             return Self::Passed(ip);
         }
         let is_same_endpoint = data.since < checks.base;
@@ -93,11 +93,11 @@ impl Member {
 }
 
 impl Profile {
-    pub(crate) fn set_listing(&mut self, settled: RoundId, listing: Option<Listing>, relapses: Option<Relapses>) {
-        self.move_listing(settled, |data| {
-            let ended = data.listing.and_then(|listing| Some((listing.ip?, settled)));
-            data.former_listing = ended.or(data.former_listing).filter(|_| listing.is_none());
-            (data.listing, data.relapses) = (listing, relapses);
+    pub(crate) fn set_place(&mut self, settled: RoundId, place: Option<PoolPlace>, relapses: Option<Relapses>) {
+        self.move_place(settled, |data| {
+            let ended = data.place.and_then(|place| Some((place.ip?, settled)));
+            data.former_place = ended.or(data.former_place).filter(|_| place.is_none());
+            (data.place, data.relapses) = (place, relapses);
         });
     }
 }
@@ -111,38 +111,38 @@ impl State {
             relapses.is_none_or(|relapses| relapses.return_round().is_some_and(|from| from <= round))
         };
         let (settled, renewed) = (self.meta.settled, self.meta.pool_renewal.map_or(round, |renewal| renewal.round));
-        let without_pass = |listing: Listing| {
-            let passed = listing.passed.unwrap_or(renewed);
-            (round.since(passed) < PASS_ROUNDS).then_some(Listing { passed: Some(passed), ..listing })
+        let without_pass = |place: PoolPlace| {
+            let passed = place.passed.unwrap_or(renewed);
+            (round.since(passed) < PASS_ROUNDS).then_some(PoolPlace { passed: Some(passed), ..place })
         };
-        let (mut has_pass, mut keeps_steady, mut listed, mut failed) = (false, false, 0_usize, 0_usize);
+        let (mut has_pass, mut keeps_steady, mut pooled, mut failed) = (false, false, 0_usize, 0_usize);
         for (member, finding) in self.members.values().zip(&findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let passes = matches!(finding, Finding::Passed(_));
-            let stays = passes || *finding == Finding::Unknown && data.listing.and_then(without_pass).is_some();
+            let stays = passes || *finding == Finding::Unknown && data.place.and_then(without_pass).is_some();
             has_pass |= passes;
             keeps_steady = keeps_steady
                 || stays && is_steady(Relapses::after(data.relapses, *finding, round)) && self.may_serve(member);
-            if data.listing.is_some() {
-                listed += 1;
+            if data.place.is_some() {
+                pooled += 1;
                 failed += usize::from(matches!(finding, Finding::Failed { .. }));
             }
         }
-        let all_fail = !has_pass && 2 * failed > listed;
+        let all_fail = !has_pass && 2 * failed > pooled;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
             let relapses = if has_pass { Relapses::after(data.relapses, finding, round) } else { data.relapses };
             let is_struck = is_trusted && member.hot.presence == Presence::Down;
-            let listing = match finding {
+            let place = match finding {
                 // An unsteady member is better than an empty pool.
-                Finding::Passed(ip) => (is_steady(relapses) || !keeps_steady).then_some(Listing::current(ip)),
-                Finding::Failed { .. } => data.listing.filter(|_| all_fail && !is_struck),
-                Finding::Inconclusive | Finding::Unknown if !has_pass => data.listing,
+                Finding::Passed(ip) => (is_steady(relapses) || !keeps_steady).then_some(PoolPlace::current(ip)),
+                Finding::Failed { .. } => data.place.filter(|_| all_fail && !is_struck),
+                Finding::Inconclusive | Finding::Unknown if !has_pass => data.place,
                 Finding::Inconclusive | Finding::Gone => None,
-                Finding::Unknown => data.listing.and_then(without_pass),
+                Finding::Unknown => data.place.and_then(without_pass),
             };
-            if (data.listing, data.relapses) != (listing, relapses) {
-                member.profile.set_listing(settled, listing, relapses);
+            if (data.place, data.relapses) != (place, relapses) {
+                member.profile.set_place(settled, place, relapses);
                 fx.store_profile(*node, member);
             }
         }

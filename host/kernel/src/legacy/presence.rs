@@ -60,20 +60,20 @@ pub(crate) fn guard_and_excuse(
 }
 
 impl CheckReport {
-    /// Whether the member at a position was checked only in another address family than that of its last listing.
+    /// Whether the member at a position was checked only in another address family than that of its last place.
     fn misses_listed_family(&self, at: usize, data: &ServiceData, state: &State) -> bool {
         let is_recent = |(_, left): &(Ip, RoundId)| {
             state.meta.settled.since(*left).saturating_mul(state.meta.settings.interval_ms) < MAX_EXCUSE_MS
         };
-        let former = data.former_listing.filter(is_recent).map(|(ip, _)| ip);
-        let Some(listed) = data.listing.map_or(former, |listing| listing.ip) else { return false };
-        let is_other = |tried: Ip| matches!(tried, Ip::V6(_)) != matches!(listed, Ip::V6(_));
+        let former = data.former_place.filter(is_recent).map(|(ip, _)| ip);
+        let Some(published) = data.place.map_or(former, |place| place.ip) else { return false };
+        let is_other = |tried: Ip| matches!(tried, Ip::V6(_)) != matches!(published, Ip::V6(_));
         data.approved.is_none() && self.by_seat(at).all(|(seat, _)| self.address_of(seat, at).is_some_and(is_other))
     }
 }
 
 impl Report {
-    /// Excuses the failures of a trusted round that no super confirms, or that miss the listed address family. The
+    /// Excuses the failures of a trusted round that no super confirms, or that miss the published address family. The
     /// arguments are those of [`CheckReport::merge`]. Returns whether there are any.
     fn excuse_failures(
         &mut self,

@@ -102,7 +102,7 @@ impl State {
         let settled = self.meta.settled;
         let has_result = |data: &ServiceData| {
             data.has_passed.is_some()
-                || data.listing.is_some()
+                || data.place.is_some()
                 || data.relapses.is_some()
                 || data.legacy_failure.is_some()
         };
@@ -110,7 +110,7 @@ impl State {
             if member.profile.service.as_deref().is_some_and(has_result)
                 || member.profile.without_service_since.is_some()
             {
-                member.profile.set_listing(settled, None, None);
+                member.profile.set_place(settled, None, None);
                 member.profile.without_service_since = None;
                 member.profile.change_service(settled, |_, data| (data.has_passed, data.legacy_failure) = (None, None));
                 fx.store_profile(*node, member);

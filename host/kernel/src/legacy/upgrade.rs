@@ -2,25 +2,25 @@
 
 use crate::checks::damping::Damping;
 use crate::checks::failure::{Failure, PATIENCE_ROUNDS};
-use crate::checks::pool::{Listing, Renewal};
+use crate::checks::pool::{PoolPlace, Renewal};
 use crate::{Effects, FeatureLevel, State};
 
 impl State {
     /// Call this when the feature level has risen from `from`.
     pub(crate) fn upgrade_checks(&mut self, from: FeatureLevel, fx: &mut Effects) {
         if from < FeatureLevel::SIX && self.has_level(FeatureLevel::SIX) {
-            self.start_listings(fx);
+            self.start_places(fx);
         }
         if from < FeatureLevel::SEVEN && self.has_level(FeatureLevel::SEVEN) {
             self.upgrade_services(fx);
         }
     }
 
-    fn start_listings(&mut self, fx: &mut Effects) {
+    fn start_places(&mut self, fx: &mut Effects) {
         let round = self.meta.settled;
         for (node, member) in self.members.iter_mut().filter(|(_, member)| member.has_trusted_pass()) {
             let ip = member.profile.approved_endpoint().is_none().then_some(member.profile.ip);
-            member.profile.set_listing(round, Some(Listing::current(ip)), None);
+            member.profile.set_place(round, Some(PoolPlace::current(ip)), None);
             fx.store_profile(*node, member);
             self.meta.pool_renewal = Some(Renewal::new(round, self.meta.settled_ms));
         }
@@ -34,7 +34,7 @@ impl State {
             if data.has_passed.take() == Some(false) && data.failure.is_none() && data.patience_used > 0 {
                 data.failure = Some(Failure { is_own: data.patience_used >= PATIENCE_ROUNDS, ..Failure::new(settled) });
             }
-            data.withdrawn = data.former_listing.take().map(|(ip, _)| Listing::current(Some(ip)));
+            data.withdrawn = data.former_place.take().map(|(ip, _)| PoolPlace::current(Some(ip)));
             data.damping = data.relapses.take().map(|relapses| Damping {
                 recoveries: relapses.count.saturating_add(relapses.passing_since.is_some().into()),
                 recovered: relapses.passing_since.unwrap_or_default(),

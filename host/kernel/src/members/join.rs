@@ -320,6 +320,7 @@ impl State {
             list_entry: None,
             labels: None,
             outages: self.has_level(FeatureLevel::EIGHT).then(|| Outages::of_new_member(now_ms).into()),
+            restriction_changed_ms: None,
         };
         self.members.insert(join.node, Member::new(profile));
     }

@@ -1,6 +1,7 @@
 //! What a super does with a follower's stream after a settlement: it sends the follower's status, or ends the stream.
 //! See `protocol.md#standing`.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -26,6 +27,19 @@ pub struct FollowerStatus {
     pub checks: Option<OwnChecks>,
     /// Its active or next maintenance window.
     pub maintenance: Option<Window>,
+    /// `None` from a super of an earlier release.
+    pub state: Option<Box<StateReport>>,
+}
+
+/// A follower's state for people, as a super has derived it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateReport {
+    /// Such as `up`. It is a text, because a later release may have more states.
+    pub word: String,
+    /// Follows the node's name; empty if the node is up.
+    pub cause: String,
+    /// When the state began, ms since 1970.
+    pub since_ms: Option<u64>,
 }
 
 impl FollowerStatus {
@@ -35,6 +49,7 @@ impl FollowerStatus {
         (self.status.standing, self.status.presence) == (Standing::Good, Presence::Up)
             && self.warning.is_none()
             && self.maintenance.is_none()
+            && self.state.as_ref().is_none_or(|state| state.cause.is_empty())
             && checks.all(|line| line.outcome == CheckOutcome::Passed)
     }
 }
@@ -63,7 +78,7 @@ pub struct CheckLine {
 }
 
 impl State {
-    /// The status of an attached follower. Its warning and its checks are not part of the state, so the super adds them.
+    /// The status of an attached follower. The super adds its warning, its checks and its state for people.
     /// An error means that the stream must end, and contains the refusal if the follower gets one.
     pub fn follower_status(&self, node: &NodeId) -> Result<FollowerStatus, Option<HelloRejection>> {
         self.check_key(node).map_err(HelloRejection::NotAdmitted)?;
@@ -88,6 +103,6 @@ impl State {
         let status = self.member_status(node).ok_or(None)?;
         let until_ms = status.until.map(|until| self.round_end_ms(until));
         let maintenance = member.windows().iter().copied().find(|window| window.end_ms > self.meta.stamp_ms);
-        Ok(FollowerStatus { status, until_ms, warning: None, checks: None, maintenance })
+        Ok(FollowerStatus { status, until_ms, warning: None, checks: None, maintenance, state: None })
     }
 }

@@ -138,7 +138,7 @@ impl Operation {
             Self::SetLabels { node, .. } => {
                 (Operator, Some(Labels(*node)), Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody)
             }
-            Self::SetPage(_) => (Operator, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody),
+            Self::SetPage(change) => (Operator, None, Enforced(change.level()), Allowed, Kept, Nobody),
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
                 (Admin, None, Assumed(two), Allowed, Kept, Nobody)
             }

@@ -57,6 +57,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         list_entry: None,
         labels: None,
         outages: None,
+        restriction_changed_ms: None,
     }
 }
 

@@ -98,6 +98,7 @@ impl State {
         member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
         member.hot.until = RoundId(0);
         member.profile.reason = "the ban is over".into();
+        member.note_restriction_change(self.meta.level, now_ms);
         if starts_afresh {
             member.hot.strikes = 0;
         }
@@ -311,6 +312,9 @@ impl State {
             member.override_contested();
             member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
             member.profile.decided_by = None;
+            if from.is_excluded() || to.is_excluded() {
+                member.note_restriction_change(self.meta.level, decision.now_ms);
+            }
             fx.store_profile(node, member);
             fx.add_move(Move {
                 index: LogIndex(0),

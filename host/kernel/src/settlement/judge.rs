@@ -325,6 +325,9 @@ impl<'a> Settlement<'a> {
                 profile.reason = decision.reason.to_string();
             }
             profile.decided_by = decided_by;
+            if from != to && (from.is_excluded() || to.is_excluded()) {
+                member.note_restriction_change(self.meta.level, self.record.now_ms);
+            }
             fx.store_profile(**node, member);
         }
         if moves {

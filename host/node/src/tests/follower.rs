@@ -90,7 +90,7 @@ fn status(round: u64, standing: Standing, until: Option<u64>) -> FollowerStatus 
         wallet: Points(0),
         until: until.map(RoundId),
     };
-    FollowerStatus { status, until_ms: None, warning: None, checks: None, maintenance: None }
+    FollowerStatus { status, until_ms: None, warning: None, checks: None, maintenance: None, state: None }
 }
 
 async fn start_stub() -> StubSuper {

@@ -342,8 +342,14 @@ async fn a_node_that_does_not_read_loses_its_stream_and_its_connection(transport
         wallet: Points(0),
         until: None,
     };
-    let message =
-        ToFollower::Status(FollowerStatus { status, until_ms: None, warning: None, checks: None, maintenance: None });
+    let message = ToFollower::Status(FollowerStatus {
+        status,
+        until_ms: None,
+        warning: None,
+        checks: None,
+        maintenance: None,
+        state: None,
+    });
     while attached.out.send(message.clone()).is_ok() {
         tokio::task::yield_now().await;
     }

@@ -180,6 +180,7 @@ impl Events {
         let data = OwnRoundEvent {
             time_ms,
             round: status.round.0,
+            state: report.state.as_deref().map(view::StateView::from).unwrap_or_default(),
             presence: status.presence.name().map(Into::into),
             standing: status.standing.name().into(),
             reason: view::non_empty(&status.reason),

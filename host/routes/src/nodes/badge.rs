@@ -1,16 +1,13 @@
 //! A member's state and uptime as an image that its owner can embed.
 
 use api::problem::Problem;
-use api::view::UptimeShare;
+use api::view::{NodeState, UptimeShare};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
-use kernel::State as Cluster;
 use kernel::base::format::pluralize;
 use kernel::members::list::is_member_name;
-use kernel::members::{Member, QueueState};
-use kernel::round::facts::Condition;
-use kernel::{Digest, NodeId, Standing};
+use kernel::{Digest, NodeId};
 use rest::tag::IfNoneMatch;
 
 use crate::App;
@@ -30,7 +27,7 @@ const GREY: &str = "#555f6e";
 /// Space on each side of a text, pixels.
 const PADDING: usize = 6;
 
-/// Returns a badge with a member's name, its condition, and its uptime in the last 90 days.
+/// Returns a badge with a member's name, its state, and its uptime in the last 90 days.
 ///
 /// It shows this super's state, and needs no leader. A replaced key shows its successor, so embedded badges keep
 /// working. Caches may store it for a minute, unless reads need a token.
@@ -45,50 +42,41 @@ pub async fn node_badge(
     PathParam(node): PathParam<NodeId>,
 ) -> Result<impl IntoResponse, Problem> {
     let (has_leader, now_ms) = leader_and_time(&app.part);
+    let pool = app.caches.pool.clone();
     let member = app.read(Freshness::LOCAL, move |state| {
         let node = state.latest_key(&node);
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         let is_current = own_trouble(state, has_leader, now_ms).is_none();
-        let (word, color) = if is_current { state_field(&node, member, state) } else { ("unknown", YELLOW) };
+        let in_pool = pool.of(state).contains(&node);
+        let shown = if is_current { NodeState::of(&node, member, in_pool, state) } else { NodeState::Unknown };
         // A name has no character that XML interprets.
         let name = if is_member_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
-        Ok::<_, Problem>((node, name, word, color))
+        Ok::<_, Problem>((node, name, shown))
     });
-    let (node, name, word, color) = member.await?.body?;
+    let (node, name, shown) = member.await?.body?;
     let ReadResponse { freshness, applied, body: days } =
         DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
     let share = days.total.map(|total| (uptime_text(&total), GREY));
-    let image = draw([(name, "#2b3340"), (word.to_owned(), color)].into_iter().chain(share));
+    let image = draw([(name, "#2b3340"), (shown.to_string(), color_of(shown))].into_iter().chain(share));
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
     let headers = [(header::CACHE_CONTROL, caching), (header::CONTENT_SECURITY_POLICY, "default-src 'none'")];
     Ok((headers, Tagged::cacheable(read, &known)))
 }
 
-/// The word for a member's state, and its colour.
-fn state_field(node: &NodeId, member: &Member, state: &Cluster) -> (&'static str, &'static str) {
-    if state.check_key(node).is_err() {
-        return ("expelled", RED);
-    }
-    if member.retirement().is_some() {
-        return ("retired", YELLOW);
-    }
-    if member.is_dropped() {
-        return ("dropped", YELLOW);
-    }
-    // The standing stays `banned` until the member connects again.
-    if member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over) {
-        return ("banned", RED);
-    }
-    match state.facts_of(member).condition {
-        Condition::Up if member.hot.standing == Standing::Suspended => ("suspended", RED),
-        Condition::Up => ("up", GREEN),
-        Condition::Down => ("down", RED),
-        Condition::Doubtful => ("doubtful", VIOLET),
-        Condition::Maintenance => ("maintenance", BLUE),
-        Condition::Unobserved => ("unknown", YELLOW),
-        Condition::Out if member.hot.queue_state == QueueState::OutOutdated => ("outdated", YELLOW),
-        Condition::Out => ("absent", YELLOW),
+const fn color_of(state: NodeState) -> &'static str {
+    match state {
+        NodeState::Up => GREEN,
+        NodeState::NoTraffic => YELLOW,
+        NodeState::Retired | NodeState::Dropped | NodeState::Unknown => GREY,
+        NodeState::Suspended
+        | NodeState::Down
+        | NodeState::Absent
+        | NodeState::Banned
+        | NodeState::Outdated
+        | NodeState::Expelled => RED,
+        NodeState::Doubtful => VIOLET,
+        NodeState::Maintenance => BLUE,
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::{RangeBounds as _, RangeInclusive};
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use api::view::{NodeView, Nodes, OtherNode, is_connected, other_view};
+use api::view::{NodeState, NodeView, Nodes, OtherNode, is_connected, other_view};
 use axum::extract::State;
 use config::Role;
 use kernel::State as Cluster;
@@ -44,6 +44,8 @@ list_query! {
         pub label: Option<LabelFilters>,
         /// Only the nodes of the list with this name, also the dropped ones.
         pub list: Option<String>,
+        /// Only members in this state, such as `up`, `no_traffic` or `down`.
+        pub state: Option<String>,
         /// Only nodes with this standing: `good`, `warned`, `suspended`, `banned`, `probation`.
         pub standing: Option<String>,
         /// Only nodes with this role: `super`, `follower`, `validator` or `bootstrap`.
@@ -52,7 +54,8 @@ list_query! {
         pub connected: Option<bool>,
         /// The same as `connected`.
         pub open: Option<bool>,
-        /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
+        /// Sort by `best`, which lists working members first, and among equals those with the higher
+        /// `uptime_month_percent`. Or by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
         /// field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
         /// reverses the order: `-connected` lists connected nodes first. Nodes without a value come last. The default
         /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
@@ -177,17 +180,21 @@ impl NodesQuery {
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
+        let state_code = || member.map(|member| observations.state_of(node, member, state).code());
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))
             && self.label.as_ref().is_none_or(|wanted| member.is_some_and(|member| wanted.matches(member)))
             && self.list.as_ref().is_none_or(|wanted| list == Some(wanted))
             && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
+            && (self.state.is_none() || self.state == state_code())
             && matches_connection(self.connected)
             && matches_connection(self.open)
     }
 
     fn check(&self) -> Result<(), Problem> {
+        let states = NodeState::ALL.map(NodeState::code);
+        check_word("state", self.state.as_deref(), &states.each_ref().map(String::as_str))?;
         check_word("standing", self.standing.as_deref(), &STANDINGS)?;
         check_word("role", self.role.as_deref(), &Role::NAMES)
     }

@@ -5,8 +5,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Problem;
-use api::view::{Cause, Conditions, non_empty};
+use api::view::{Cause, Conditions, HealthState, NodeObservation, PoolHealth, StateView, non_empty};
 use axum::extract::State;
+use kernel::checks::CheckMode;
 use kernel::members::Member;
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{NodeId, State as Cluster};
@@ -32,7 +33,7 @@ pub struct PageNodes {
     pub not_up_total: u64,
     /// The key of the label by which the page groups members; null if it has none.
     pub group_by: Option<String>,
-    /// Up to 300 values of that label, first those with a member that is not up. A member whose label is a list counts
+    /// Up to 300 values of that label, in alphabetical order. A member whose label is a list counts
     /// for each of its items.
     pub groups: Vec<NodeGroup>,
     /// Number of all groups.
@@ -46,6 +47,9 @@ pub struct NodeNotUp {
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
+    /// The state for people.
+    #[serde(flatten)]
+    pub state: StateView,
     /// `down`, `doubtful`, `maintenance` or `out`.
     pub condition: Cow<'static, str>,
     /// Whether it has a ban that is not over.
@@ -65,6 +69,8 @@ pub struct NodeGroup {
     pub value: Option<String>,
     /// The members by their condition.
     pub conditions: Conditions,
+    /// The verdict on these members, by the rule of the network's health.
+    pub health: HealthState,
 }
 
 /// Returns the members that do not serve, with the causes, and counts the members by the page's label.
@@ -87,7 +93,27 @@ struct Tally {
     not_up: BTreeSet<(Reverse<Option<u64>>, String, NodeId)>,
     not_up_total: u64,
     /// By the value in lower case, because filters ignore capitals too. Each group has the first spelling that was seen.
-    groups: BTreeMap<Option<String>, (Option<String>, ConditionCounts)>,
+    groups: BTreeMap<Option<String>, GroupTally>,
+}
+
+#[derive(Debug, Default)]
+struct GroupTally {
+    value: Option<String>,
+    counts: ConditionCounts,
+    in_pool: u64,
+}
+
+impl GroupTally {
+    fn into_view(self, state: &Cluster) -> NodeGroup {
+        let is_enforced = state.check_mode() == CheckMode::Enforce;
+        // A member that keeps the pool old is not up, so it lowers only the verdict on its own group.
+        let pool = state.running_check().map(|_| PoolHealth { size: self.in_pool, old: None, is_enforced });
+        NodeGroup {
+            value: self.value,
+            conditions: self.counts.into(),
+            health: HealthState::of_group(&self.counts, pool),
+        }
+    }
 }
 
 fn group_key(state: &Cluster) -> Option<&str> {
@@ -114,19 +140,21 @@ impl Tally {
             values.insert(None, None);
         }
         for (value, spelling) in values {
-            let new_group = || (spelling.map(str::to_owned), ConditionCounts::default());
-            let (_, counts) = self.groups.entry(value).or_insert_with(new_group);
-            counts.add(condition, 1);
+            let new_group = || GroupTally { value: spelling.map(str::to_owned), ..GroupTally::default() };
+            let group = self.groups.entry(value).or_insert_with(new_group);
+            group.counts.add(condition, 1);
+            group.in_pool += u64::from(state.is_in_pool(member));
         }
     }
 
     fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
         let describe = |node: &NodeId| {
             let member = state.members.get(node)?;
-            let checks = observations.with_service(node, state).checks;
+            let NodeObservation { checks, in_pool, .. } = observations.with_service(node, state);
             Some(NodeNotUp {
                 node: node.to_string(),
                 name: non_empty(&member.profile.name),
+                state: StateView::of(node, member, checks.as_ref(), in_pool, state),
                 condition: state.facts_of(member).condition.name().into(),
                 banned: member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
@@ -135,14 +163,13 @@ impl Tally {
             })
         };
         let mut groups: Vec<_> = self.groups.into_values().collect();
-        groups.sort_by_key(|(value, counts)| (counts.up + counts.unobserved == counts.total(), value.is_none()));
+        groups.sort_by_key(|group| group.value.is_none());
         let groups_total = groups.len() as u64;
-        let view = |(value, counts): (_, ConditionCounts)| NodeGroup { value, conditions: counts.into() };
         PageNodes {
             not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
             not_up_total: self.not_up_total,
             group_by: group_key(state).map(str::to_owned),
-            groups: groups.into_iter().take(MAX_GROUPS).map(view).collect(),
+            groups: groups.into_iter().take(MAX_GROUPS).map(|group| group.into_view(state)).collect(),
             groups_total,
         }
     }

@@ -1,7 +1,9 @@
 //! Counts of members, for clients that would otherwise read the whole list.
 
 use api::problem::Problem;
-use api::view::{HeldMember, MemberSummary, MembersByActivity, NetworkHealth, OldPoolView, PoolHealth, non_empty};
+use api::view::{
+    HeldMember, MemberSummary, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth, non_empty,
+};
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
@@ -12,13 +14,13 @@ use rest::input::{QueryParams, ReadQuery};
 
 use crate::App;
 use crate::nodes::list::STANDINGS;
-use crate::nodes::pool::{leader_and_time, own_trouble};
+use crate::nodes::pool::{PoolCache, leader_and_time, own_trouble};
 use crate::response::ReadResponse;
 
 /// Maximum number of held members in a summary.
-const MAX_LISTED: usize = 100;
+const MAX_HELD: usize = 100;
 
-/// Counts the members by standing and by what they are doing, and names those whose moves wait for an operator.
+/// Counts the members by state and by standing, and names those whose moves wait for an operator.
 ///
 /// `health` is the state of the network in one sentence.
 #[utoipa::path(get, path = "/v1/followers/summary", tag = "read", params(ReadQuery), responses((status = 200, body = MemberSummary)))]
@@ -27,36 +29,61 @@ pub async fn member_summary(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<MemberSummary>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let empty = MemberSummary {
-        standings: STANDINGS.map(|name| (name.into(), 0)).into(),
-        shown_standings: STANDINGS.into_iter().chain(["retired", "expelled"]).map(|name| (name.into(), 0)).collect(),
-        ..MemberSummary::default()
-    };
-    let ((has_leader, now_ms), pool) = (leader_and_time(&app.part), app.caches.pool.clone());
-    let finish = move |Tally { summary, members, .. }: Tally, state: &Cluster| {
-        let pool = state.running_check().map(|_| PoolHealth {
-            size: pool.of(state).len() as u64,
-            old: OldPoolView::of(state).map(|old| old.reason),
-            is_enforced: state.check_mode() == CheckMode::Enforce,
-        });
-        let health = NetworkHealth::of(&members, pool, own_trouble(state, has_leader, now_ms), state.meta.suspect);
-        MemberSummary { text: summary.counts.text(), health, ..summary }
-    };
-    let tally = Tally { summary: empty, members: MembersByActivity::default(), held_at: RoundId(0) };
-    app.fold_members(freshness, tally, add_member, finish).await
+    app.fold_members(freshness, Tally::new(&app), add_member, Tally::finish).await
 }
 
 /// The members that were counted so far.
 #[derive(Clone, Debug)]
-struct Tally {
+pub(crate) struct Tally {
     summary: MemberSummary,
     members: MembersByActivity,
     /// The round of the members in `held`.
     held_at: RoundId,
+    pool: PoolCache,
+    has_leader: bool,
+    now_ms: u64,
 }
 
-fn add_member(Tally { summary, members, held_at }: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
+impl Tally {
+    pub(crate) fn new(app: &App) -> Self {
+        let summary = MemberSummary {
+            standings: STANDINGS.map(|name| (name.into(), 0)).into(),
+            shown_standings: STANDINGS
+                .into_iter()
+                .chain(["retired", "expelled"])
+                .map(|name| (name.into(), 0))
+                .collect(),
+            ..MemberSummary::default()
+        };
+        let (has_leader, now_ms) = leader_and_time(&app.part);
+        let pool = app.caches.pool.clone();
+        Self { summary, members: MembersByActivity::default(), held_at: RoundId(0), pool, has_leader, now_ms }
+    }
+
+    /// Counts all members at once.
+    pub(crate) fn count_all(mut self, state: &Cluster) -> MemberSummary {
+        for (node, member) in state.members.iter() {
+            add_member(&mut self, node, member, state);
+        }
+        self.finish(state)
+    }
+
+    fn finish(self, state: &Cluster) -> MemberSummary {
+        let pool = state.running_check().map(|_| PoolHealth {
+            size: self.pool.of(state).len() as u64,
+            old: OldPoolView::of(state).map(|old| old.reason),
+            is_enforced: state.check_mode() == CheckMode::Enforce,
+        });
+        let trouble = own_trouble(state, self.has_leader, self.now_ms);
+        let health = NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect);
+        MemberSummary { text: self.summary.states_text(), health, pays: state.pays_points(), ..self.summary }
+    }
+}
+
+fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
+    let Tally { summary, members, held_at, .. } = tally;
     members.add(node, member, state);
+    *summary.states.entry(NodeState::of(node, member, state.is_in_pool(member), state)).or_default() += 1;
     let hot = &member.hot;
     if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
         *count += 1;
@@ -68,7 +95,7 @@ fn add_member(Tally { summary, members, held_at }: &mut Tally, node: &NodeId, me
         if std::mem::replace(held_at, hot.held_at) < hot.held_at {
             summary.held.clear();
         }
-        if summary.held.len() < MAX_LISTED {
+        if summary.held.len() < MAX_HELD {
             let name = non_empty(&member.profile.name);
             summary.held.push(HeldMember { node: node.to_string(), name, strikes: hot.strikes });
         }

@@ -1,7 +1,7 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
 use api::problem::{Code, Problem};
-use api::view::{Conditions, HistoryLinks};
+use api::view::{Conditions, HistoryLinks, NodeCounts};
 use axum::extract::State;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
@@ -68,6 +68,8 @@ pub struct RoundBucket {
     pub conditions: Conditions,
     #[serde(skip)]
     condition_sums: ConditionCounts,
+    /// The counts to plot for people. They have all members, and neither an excuse nor a ban lowers `down`.
+    pub nodes: NodeCounts,
     /// Points issued.
     pub issued: i64,
     /// Fuel that the reward policy used.
@@ -90,6 +92,7 @@ impl RoundBucket {
         self.left += u64::from(record.left.unwrap_or_default());
         self.condition_sums.add_all(&record.network_conditions());
         self.conditions = self.condition_sums.into();
+        self.nodes.add_round(record);
         self.issued = self.issued.saturating_add(record.issued.0);
         self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
         self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));

@@ -297,7 +297,8 @@ mod tests {
             assert!(meter.measure(session).now_or_never().is_none());
             let (round, reason, earned, wallet) = (RoundId(1), String::new(), Points::ZERO, Points::ZERO);
             let status = MemberStatus { node, round, presence, standing, reason, earned, wallet, until: None };
-            let status = FollowerStatus { status, until_ms: None, warning, checks: None, maintenance: None };
+            let status =
+                FollowerStatus { status, until_ms: None, warning, checks: None, maintenance: None, state: None };
             assert!(attached.send_status(&node, status.clone()));
             tokio::time::advance(Duration::from_secs(1)).await;
             assert_eq!(meter.longest().is_zero(), waits, "{status:?}");

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use api::view::StateView;
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::members::HelloRejection;
@@ -168,5 +169,6 @@ fn stream_action(
         return StreamAction::AwaitWarning;
     }
     let (warning, checks) = (warnings.of(state, node), own_checks(state, checked, node));
-    StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, ..status }))
+    let report = StateView::report(node, checked, state).map(Box::new);
+    StreamAction::SendStatus(Box::new(FollowerStatus { warning, checks, state: report, ..status }))
 }

@@ -161,6 +161,13 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
             until_ms,
             warning: warning.map(|text| Warning::new(WarningCause::Ban, text)),
             checks,
+            state: until.map(|_| {
+                Box::new(crate::message::StateReport {
+                    word: "down".into(),
+                    cause: "c".repeat(256),
+                    since_ms: until_ms,
+                })
+            }),
             maintenance: until.zip(until_ms).map(|(start_ms, end_ms)| Window { start_ms, end_ms }),
         },
     )
@@ -503,6 +510,7 @@ fn the_encoding_is_stable() {
                 warning: Some(Warning { text: "w".into(), causes: Vec::new() }),
                 checks: None,
                 maintenance: None,
+                state: None,
             }),
             "2a1408071002180322016d2801300a3809400a4a0177".into(),
         ),

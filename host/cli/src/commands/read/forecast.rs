@@ -19,7 +19,7 @@ use serde_json::Value;
 ///
 /// The forecast follows from each node's own failures. It finds nodes that fail again and again, and cannot foresee the
 /// first failure of a healthy node. In a cluster's first week there is no forecast, and the nodes are ranked by their
-/// failures.
+/// hourly drops: how often a node was up at the end of one hour, and down without an excuse at the end of the next.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -188,7 +188,7 @@ mod tests {
             NetworkForecast { hours_until_forecasts: 1, forecasts: 0, horizons: Vec::new(), uptime: Vec::new() };
         let text = ranking_text(&network, &[node], "6");
         assert!(text.starts_with("Forecasts begin in 1 hour,"), "{text}");
-        assert!(text.ends_with("name  key       failures 7 d\na     8a88e3dd  3\n"), "{text}");
+        assert!(text.ends_with("name  key       hourly drops 7 d\na     8a88e3dd  3\n"), "{text}");
     }
 
     #[test]

@@ -58,23 +58,28 @@ enum RoundsChange {
 }
 
 fn rounds_text(answer: &view::Rounds) -> String {
-    let mut titles = vec!["round", "time", "up", "down", "unknown", "issued", "moves", "suspect", "reward", "ban"];
+    let has_doubt = answer.rounds.iter().any(|round| round.node_counts().doubtful > 0);
+    let has_maintenance = answer.rounds.iter().any(|round| round.node_counts().maintenance > 0);
+    let mut titles = vec!["round", "time", "up", "down"];
+    titles.extend(has_doubt.then_some("doubtful"));
+    titles.extend(has_maintenance.then_some("maintenance"));
+    titles.extend(["unknown", "issued", "moves", "suspect", "reward", "ban"]);
     let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
     titles.extend(has_checks.then_some("checks"));
     let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
     for round in &answer.rounds {
-        let cells = [
-            field(&round.round),
-            time(round.time_ms),
-            field(&round.up),
-            field(&round.down),
-            field(&round.unknown),
+        let nodes = round.node_counts();
+        let mut cells = vec![field(&round.round), time(round.time_ms), field(&nodes.up), field(&nodes.down)];
+        cells.extend(has_doubt.then(|| field(&nodes.doubtful)));
+        cells.extend(has_maintenance.then(|| field(&nodes.maintenance)));
+        cells.extend([
+            field(&nodes.unknown),
             field(&round.issued),
             field(&round.moves),
             if round.suspect { field(&round.causes) } else { "no".into() },
             short(&round.policies.reward),
             short(&round.policies.ban),
-        ];
+        ]);
         let checks = has_checks.then(|| round.checks.as_ref().map_or_else(|| NONE.into(), checks_text));
         columns.row(cells.into_iter().chain(checks));
     }
@@ -95,7 +100,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
         ("settled", time(round.time_ms)),
         ("suspect", field(&round.suspect)),
         ("causes", field(&round.causes)),
-        ("up / down / unknown", format!("{} / {} / {}", field(&round.up), field(&round.down), field(&round.unknown))),
+        ("nodes", round.node_counts().to_string()),
         ("points issued", field(&round.issued)),
         ("changes of standing", field(&round.moves)),
         (
@@ -181,8 +186,13 @@ round  time                  up  down  unknown  issued  moves  suspect  reward  
 ",
         );
         let text = round_text(&decode(&round).unwrap());
-        assert!(text.contains("up / down / unknown          3 / 1 / 0\n"), "{text}");
+        assert!(text.contains("  up 3, down 1, unknown 0\n"), "{text}");
         assert!(text.contains(&format!("reward  {digest}  yes     12000  trap: my own words\n")), "{text}");
+
+        let mut excused = round.clone();
+        excused["nodes"] = json!({ "up": 3, "down": 5, "doubtful": 2, "maintenance": 0, "unknown": 0 });
+        let list = rounds_text(&decode(&json!({ "rounds": [excused] })).unwrap());
+        assert!(list.contains("up  down  doubtful  unknown") && list.contains("3   5     2         0"), "{list}");
 
         let mut checked = round.clone();
         checked["checks"] = json!({ "mode": "enforce", "passed": 3, "failed": 1, "unknown": 0 });

@@ -47,7 +47,8 @@ impl Cluster {
         }
         if !has_page && !rows.is_empty() {
             let [title, text, group_by] = [TITLE, TEXT, LABEL].map(|text| Some(text.into()));
-            self.set_up(Operation::SetPage(Box::new(PageChange { title, text, notice: None, group_by }))).await?;
+            self.set_up(Operation::SetPage(Box::new(PageChange { title, text, group_by, ..PageChange::default() })))
+                .await?;
         }
         Ok(())
     }

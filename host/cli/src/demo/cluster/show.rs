@@ -1,14 +1,17 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
+use api::view::NodeState;
+use api::view::explanation::{Advice, Explanation};
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
-use kernel::round::facts::Observation;
-use kernel::{Digest, NodeId, Standing, State};
+use kernel::{Digest, NodeId, State};
 use supernode::SuperPart;
 
 use super::{ADMIN_TOKEN, Cluster, DemoNode, FOUNDER};
+use crate::client::{ApiClient, printable, query_text};
 use crate::demo::mirror::Mirror;
 use crate::demo::screen::{Row, Status, token_file};
+use crate::failure::Failure;
 use crate::text::pluralize;
 
 impl Cluster {
@@ -49,6 +52,23 @@ impl Cluster {
             details: self.details(),
             rows: self.rows(),
         }
+    }
+
+    /// A member's explanation, without the evidence and without the commands, which need an owner's files.
+    pub async fn explain(&self, name: &str) -> Result<String, Failure> {
+        self.group().ok_or_else(|| self.no_super_runs())?;
+        let url = self.rest_url();
+        let route = format!("/v1/nodes/{}/explain?read=local", query_text(name));
+        let explanation: Explanation = ApiClient::url(&url)?.read(&route).await?;
+        let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
+        let mut lines = Vec::new();
+        for paragraph in explanation.text.iter().filter(|paragraph| !paragraph.evidence) {
+            lines.push(printable(&paragraph.title));
+            let sentences = paragraph.sentences.iter().filter(|sentence| !commands.contains(sentence));
+            lines.extend(sentences.map(|sentence| format!("  {}", printable(sentence))));
+        }
+        lines.push(format!("more: pingward explain {name} --evidence --api {url}"));
+        Ok(lines.join("\n"))
     }
 
     fn overview(&self) -> String {
@@ -159,16 +179,6 @@ fn super_line(member: &DemoNode, members: &[raft::Member], leader: Option<NodeId
     format!("{name:<12} {role:<8} round {settled}   {} attached{lag}{unreachable}", part.streams.count())
 }
 
-/// What the supers saw of a member in the queue, with or without an excuse.
-fn seen_word(state: &State, member: &Member) -> Option<&'static str> {
-    match state.facts_of(member).observation {
-        _ if !member.hot.queue_state.is_queued() => None,
-        Observation::Served => Some("up"),
-        Observation::FailedCheck | Observation::NoAnswer | Observation::NotSeen => Some("down"),
-        Observation::Unobserved => None,
-    }
-}
-
 fn fault_of(follower: &DemoNode) -> Option<&'static str> {
     if follower.node.is_none() { Some("killed") } else { follower.faults.current().offline.then_some("silent") }
 }
@@ -180,18 +190,22 @@ fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, sta
     if mirror.is_some_and(Mirror::is_broken) {
         notes.push("broken".into());
     }
-    if let Some(member) = member {
-        if member.hot.standing == Standing::Banned {
+    let mut shown = NodeState::Unknown;
+    let mut standing = "";
+    if let Some((state, member)) = state.zip(member) {
+        shown = NodeState::of(&id, member, state.is_in_pool(member), state);
+        if !shown.hides_standing(member.hot.standing.name(), state.last_served_ms(member).is_some()) {
+            standing = member.hot.standing.name();
+        }
+        if shown == NodeState::Banned {
             notes.push(format!("until round {}", member.hot.until));
-        } else if !member.hot.queue_state.is_queued() {
-            notes.push("absent".into());
         }
     }
     Row {
         name: name.into(),
         key: id.short(),
-        presence: state.zip(member).and_then(|(state, member)| seen_word(state, member)).unwrap_or(crate::text::NONE),
-        standing: member.map_or("", |member| member.hot.standing.name()),
+        state: shown,
+        standing,
         strikes: member.map_or(0, |member| member.hot.strikes),
         earned: member.map_or(0, |member| member.hot.earned.0),
         wallet,

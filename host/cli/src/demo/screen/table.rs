@@ -1,11 +1,11 @@
 //! The table of followers, with as many rows and columns as fit.
 
 use crate::text::{Columns, NONE};
+use api::view::NodeState;
 use commands::text::wrap::{sanitize, text_width};
 use kernel::Standing;
 
-const HEADINGS: [&str; 10] =
-    ["name", "key", "seen", "standing", "strikes", "balance", "wallet", "penalties", "rtt", ""];
+const HEADINGS: [&str; 10] = ["name", "key", "state", "standing", "strikes", "balance", "wallet", "penalty", "rtt", ""];
 /// The columns that a narrow table leaves out, the least important first.
 const OPTIONAL_COLUMNS: [&str; 3] = ["key", "rtt", "wallet"];
 /// Space for the notes, such as `silent, until round 11`. It is always reserved, so that columns do not come and go.
@@ -21,9 +21,8 @@ pub struct Row {
     pub name: String,
     /// First digits of the key.
     pub key: String,
-    /// `up`, `down`, or `-` if unknown.
-    pub presence: &'static str,
-    /// Standing; empty = not a member yet.
+    pub state: NodeState,
+    /// Standing; empty if no policy judges the node.
     pub standing: &'static str,
     pub strikes: u16,
     /// Earned points.
@@ -49,7 +48,7 @@ impl Row {
         [
             self.name.clone(),
             self.key.clone(),
-            self.presence.into(),
+            self.state.to_string(),
             if self.standing.is_empty() { NONE } else { self.standing }.into(),
             self.strikes.to_string(),
             self.earned.to_string(),
@@ -92,7 +91,9 @@ pub fn complete(rows: &[Row], width: usize) -> Vec<String> {
 fn select_rows(rows: &[Row], count: usize) -> Vec<&Row> {
     let mut selected: Vec<&Row> = rows.iter().collect();
     if rows.len() > count {
-        selected.sort_by_key(|row| row.standing == Standing::Good.name() && row.note.is_empty());
+        selected.sort_by_key(|row| {
+            row.state == NodeState::Up && row.standing == Standing::Good.name() && row.note.is_empty()
+        });
         selected.truncate(count);
     }
     selected
@@ -128,7 +129,7 @@ pub(super) mod tests {
         Row {
             name: format!("follower-{number}"),
             key: "8a88e3dd".into(),
-            presence: "up",
+            state: NodeState::Up,
             standing,
             strikes: 0,
             earned: 10,
@@ -141,15 +142,15 @@ pub(super) mod tests {
     }
 
     fn good_and_banned() -> [Row; 2] {
-        [row(1, "good"), Row { note: "until round 11".into(), presence: "-", rtt_us: 0, ..row(2, "banned") }]
+        [row(1, "good"), Row { note: "until round 11".into(), state: NodeState::Banned, rtt_us: 0, ..row(2, "banned") }]
     }
 
     #[test]
     fn the_table_has_a_row_for_each_follower() {
         let expected = [
-            "name        key       seen  standing  strikes  balance  wallet  penalties  rtt",
-            "follower-1  8a88e3dd  up    good      0        10       0       0          0.3 ms",
-            "follower-2  8a88e3dd  -     banned    0        10       0       0          -       until round 11",
+            "name        key       state   standing  strikes  balance  wallet  penalty  rtt",
+            "follower-1  8a88e3dd  up      good      0        10       0       0        0.3 ms",
+            "follower-2  8a88e3dd  banned  banned    0        10       0       0        -       until round 11",
         ];
         assert_eq!(plain(&good_and_banned()), expected);
         assert_eq!(fitted(&good_and_banned(), 120, 3), expected);
@@ -160,9 +161,9 @@ pub(super) mod tests {
         assert_eq!(
             fitted(&good_and_banned(), 80, 3),
             [
-                "name        seen  standing  strikes  balance  penalties",
-                "follower-1  up    good      0        10       0",
-                "follower-2  -     banned    0        10       0          until round 11",
+                "name        state   standing  strikes  balance  penalty",
+                "follower-1  up      good      0        10       0",
+                "follower-2  banned  banned    0        10       0        until round 11",
             ]
         );
     }

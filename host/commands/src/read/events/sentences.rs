@@ -5,9 +5,8 @@ use api::events::{
     ShadowEvent, SuspectEvent, WarningEvent,
 };
 use api::kinds::{LAGGED, OwnerEventKind, RecordEventKind};
-use api::view::{ChangeView, MoveView, OwnerEvent, RoundSummary};
+use api::view::{ChangeView, MoveView, NodeState, OwnerEvent, RoundSummary};
 use kernel::PolicyEventKind;
-use kernel::checks::result::CheckOutcome;
 use serde_json::Value;
 
 use crate::client::{decode, printable};
@@ -32,9 +31,11 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
     match EventKind::parse(kind)? {
         EventKind::Round if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
         EventKind::Round => {
-            let RoundSummary { round, up, down, unknown, issued, suspect, causes, .. } = decode(data).ok()?;
+            let summary: RoundSummary = decode(data).ok()?;
+            let counts = summary.node_counts();
+            let RoundSummary { round, issued, suspect, causes, .. } = summary;
             let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
-            Some(format!("round {round}: up {up}, down {down}, unknown {unknown}, issued {issued}{causes}"))
+            Some(format!("round {round}: {counts}, issued {issued}{causes}"))
         }
         EventKind::Warning => {
             let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
@@ -110,13 +111,12 @@ pub fn author(change: &ChangeView) -> String {
 }
 
 fn own_round(event: &OwnRoundEvent) -> String {
-    let enforced = event.checks.as_ref().filter(|checks| checks.is_enforced(false));
-    let has_failed = enforced.is_some_and(|checks| checks.outcome == CheckOutcome::Failed.name());
-    let presence =
-        event.presence.as_deref().unwrap_or(if has_failed { "down, with an excuse" } else { "not observed" });
+    // A super of an earlier release sends only the presence.
+    let state = event.state.state.map(NodeState::name).or(event.presence.as_deref()).unwrap_or("unknown");
+    let cause = event.state.state_cause.as_ref().map(|cause| format!(" (it {cause})")).unwrap_or_default();
     let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
     let (round, standing, earned) = (event.round, &event.standing, points(event.earned));
-    format!("round {round}: this node was {presence}, has the standing {standing} and {earned}{warning}")
+    format!("round {round}: {state}{cause}, with the standing {standing} and {earned}{warning}")
 }
 
 fn claim(event: &ClaimEvent) -> Option<String> {
@@ -233,7 +233,12 @@ mod tests {
             (
                 "round",
                 json!({ "round": 3, "presence": "up", "standing": "good", "earned": 1, "wallet": 0 }),
-                "round 3: this node was up, has the standing good and 1 point",
+                "round 3: up, with the standing good and 1 point",
+            ),
+            (
+                "round",
+                json!({ "round": 3, "state": "down", "state_cause": "failed", "standing": "good", "earned": 1, "wallet": 0 }),
+                "round 3: down (it failed), with the standing good and 1 point",
             ),
             ("standing", moved.clone(), "f (8a88e3dd) went from good to warned: 1 miss"),
             ("ban", moved, "f (8a88e3dd) went from good to warned: 1 miss"),

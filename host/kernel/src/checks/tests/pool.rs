@@ -15,7 +15,7 @@ impl World {
         world
     }
 
-    /// The number of passes after which all members are listed.
+    /// The number of passes after which all members are in the pool.
     fn rounds_to_return(&mut self) -> u64 {
         let members = self.state.queue.len();
         (1..100)

@@ -312,7 +312,11 @@ impl State {
         if member.is_dropped() && member.hot.queue_state == QueueState::Leaving {
             member.hot.queue_state = QueueState::Queued;
         }
+        let was_dropped = member.is_dropped();
         member.profile.list_entry = Some(Box::new(entry));
+        if was_dropped {
+            member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
+        }
         member.profile.name = row.name();
         member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
         fx.store_profile(node, member);
@@ -322,6 +326,7 @@ impl State {
     fn drop_row(&mut self, node: NodeId, fx: &mut Effects) {
         self.dequeue(node, fx);
         let Some(member) = self.members.get_mut(&node) else { return };
+        member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
         member.profile.list_entry.iter_mut().for_each(|entry| entry.is_dropped = true);
         // A member that a restore has taken out of the queue would otherwise keep its place in the pool.
         member.hot.absence = Absence::NONE;

@@ -97,7 +97,7 @@ impl State {
 
     /// Whether a member has maintenance within the next `rounds` unsettled rounds. Its silence is then no evidence of a
     /// fault of the supers.
-    pub(crate) fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
+    pub fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
         self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
     }
 }

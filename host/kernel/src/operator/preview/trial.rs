@@ -91,7 +91,7 @@ fn fates_of_member((unchanged, old): (&State, &Member), (changed, new): (&State,
     if old.hot.queue_state.is_queued() && !new.hot.queue_state.is_queued() {
         found.push(Fate::LeavesQueue);
     }
-    if old.profile.listing().is_some() && new.profile.listing().is_none() {
+    if old.profile.place().is_some() && new.profile.place().is_none() {
         found.push(Fate::LeavesPool);
     }
     if found.is_empty() && old != new {

@@ -238,6 +238,8 @@ impl Comparison<'_> {
             hellos: _,
             returned_at: _,
             without_service_since: _,
+            outages: _,
+            restriction_changed_ms: _,
         } = &*then.profile;
         if *class != now.profile.class {
             self.lose(Subject::Classes, node, format!("class {class}"));
@@ -310,14 +312,14 @@ impl Comparison<'_> {
             since: _,
             failure: _,
             patience_used: _,
-            listing: _,
+            place: _,
             withdrawn: _,
             damping: _,
             resolved: _,
             has_passed: _,
             legacy_failure: _,
             relapses: _,
-            former_listing: _,
+            former_place: _,
         } = then;
         if approved.as_ref() != now.profile.approved_endpoint() {
             self.lose(

@@ -23,9 +23,9 @@ async fn a_node_that_fails_often_leads_the_ranking_from_the_second_week() {
 
     let sentences = &rig.read(&route).await["sentences"];
     assert_eq!(sentences[0], "Its uptime is 50.16 % (up in 151 of 301 rounds on 13 days).");
-    assert_eq!(sentences[1], "Checked once an hour, the node had 84 failures in the last 7 days.");
+    assert_eq!(rig.read(&route).await["failures_7d"], 84);
     assert_eq!(
-        sentences[2],
+        sentences[1],
         "Its chance of going down is 50 % within an hour, 98 % within 6 hours and over 99 % within 24 hours."
     );
     for sort in ["-down_1h_percent", "-down_24h_percent", "-failures_7d", "uptime_month_percent"] {

@@ -84,6 +84,8 @@ const SUPER: [&str; 62] = [
     "pingward_members_refused",
     "pingward_members_with_strikes",
     "pingward_moves_held",
+    "pingward_network_health",
+    "pingward_nodes",
     "pingward_open",
     "pingward_pings_total",
     "pingward_policy_calls_total",
@@ -262,7 +264,14 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
         wallet: Points(3),
         until: Some(RoundId(20)),
     };
-    let status = Some(FollowerStatus { status, until_ms: Some(5_000), warning: None, checks: None, maintenance: None });
+    let status = Some(FollowerStatus {
+        status,
+        until_ms: Some(5_000),
+        warning: None,
+        checks: None,
+        maintenance: None,
+        state: None,
+    });
     let metrics = FollowerMetrics::default();
     metrics.count_refusal("busy");
     metrics.record_ping(Instant::now(), Duration::from_secs(3_600));

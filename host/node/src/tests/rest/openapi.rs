@@ -343,7 +343,10 @@ async fn the_data_of_every_event_matches_its_schema() {
         duration_us: 9,
     };
     let checks = Some(OwnChecks { is_enforced: true, lines: vec![line] });
-    rig.events.publish_status(5, &FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None });
+    rig.events.publish_status(
+        5,
+        &FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None, state: None },
+    );
     let kind = PolicyChangeKind::Cancelled;
     rig.events.publish(
         EventKind::Policy,

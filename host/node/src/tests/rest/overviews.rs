@@ -34,7 +34,7 @@ async fn the_figures_of_the_members_add_up_and_a_ban_is_no_recovery() {
         rig.settle(&[1]).await;
     }
     let summary = rig.read("/v1/followers/summary").await;
-    assert_eq!(summary["text"], "5 of 12 up, 6 banned, 1 retired");
+    assert_eq!(summary["text"], "5 of 12 up, 6 down (6 banned), 1 retired");
     let sum =
         |field: &str| summary[field].as_object().unwrap().values().map(|count| count.as_u64().unwrap()).sum::<u64>();
     assert_eq!((sum("counts"), sum("shown_standings"), &summary["shown_standings"]["good"]), (2 * 12, 12, &json!(5)));

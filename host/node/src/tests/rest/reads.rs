@@ -403,8 +403,14 @@ async fn a_follower_shows_its_status_and_names_a_super_for_other_routes() {
         wallet: Points(3),
         until: Some(RoundId(20)),
     };
-    let own =
-        FollowerStatus { status: member_status, until_ms: Some(5_000), warning: None, checks: None, maintenance: None };
+    let own = FollowerStatus {
+        status: member_status,
+        until_ms: Some(5_000),
+        warning: None,
+        checks: None,
+        maintenance: None,
+        state: None,
+    };
     let suspended = follower(FollowerView { status: Some(own.clone()), ..FollowerView::default() });
     let status = ask(&suspended, get("/v1/status")).await.json();
     assert_eq!(

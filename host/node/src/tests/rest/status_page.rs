@@ -9,7 +9,7 @@ use kernel::{Command, Leave, Operation};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
-use super::rig::{Rig, RigOptions, id, key};
+use super::rig::{Rig, RigOptions, column, id, key};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -86,7 +86,8 @@ async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
         json!([group["value"].as_str().map(str::to_uppercase), group["conditions"]["up"], all])
     };
     let groups: Vec<_> = page["groups"].as_array().unwrap().iter().map(counts).collect();
-    assert_eq!(json!(groups), json!([["CH", 0, 1], ["DE", 1, 2], [null, 0, 21], ["AT", 1, 1]]));
+    assert_eq!(json!(groups), json!([["AT", 1, 1], ["CH", 0, 1], ["DE", 1, 2], [null, 0, 21]]));
+    assert_eq!(column(&page["groups"], "health"), json!(["healthy", "down", "degraded", "down"]));
 }
 
 #[tokio::test]
