@@ -2,17 +2,23 @@
 //!
 //! The leading super reports on all members, and a follower on itself. Both pass their notifications to a [`Sink`].
 //! The program that runs the node delivers them to the hooks of its config.
+//!
+//! [`outages`] decides when people learn of an outage and of its end. [`symptoms`] keeps all other notifications about the
+//! same failure out of their texts.
 
 use std::sync::Arc;
 
 use crate::text::format_utc;
-use crate::view::Cause;
+use crate::view::{Cause, ListMembership, NodeState, OutageView};
 pub use config::Kind;
 use kernel::base::plain;
 use kernel::{Digest, NodeId, Standing};
 use serde::Serialize;
 
 pub mod condition;
+pub mod outages;
+pub mod reading;
+pub mod symptoms;
 
 /// Receives notifications. It must not block.
 pub type Sink = Arc<dyn Fn(Notification) + Send + Sync>;
@@ -34,6 +40,39 @@ pub struct Notification {
     pub text: String,
     /// The page of a super's console that explains it; `None` if no super's URL is known.
     pub link: Option<String>,
+    /// The node's row, if it is from a list.
+    pub list: Option<ListMembership>,
+    /// The URL of the node's service, if the sender knows it.
+    pub url: Option<String>,
+    /// The node's state, if this is about an outage.
+    pub state: Option<NodeState>,
+    /// The outage that began or ended.
+    pub outage: Option<Box<OutageView>>,
+    /// Whether people need not read it, because the texts about the node's outage cover it.
+    #[serde(skip)]
+    pub is_symptom: bool,
+    /// `None` if it never shares a text with others.
+    #[serde(skip)]
+    pub summary: Option<Summary>,
+    /// The console that `link` leads to.
+    #[serde(skip)]
+    super_url: Option<String>,
+    /// Whether it warns only of a failure and of its consequences.
+    #[serde(skip)]
+    warns_of_failure: bool,
+}
+
+/// A notification's part in a text about many nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// What follows "25 nodes"; `None` if their states do. Notifications with the same predicate share a text.
+    pub predicate: Option<&'static str>,
+    /// The cause or reason under which the node is named; may be empty.
+    pub detail: String,
+    /// Equal for details that differ only in a time, such as "2 days behind" and "3 days behind".
+    pub timed_reason: Option<u16>,
+    /// What the owner can do, in whole sentences; may be empty.
+    pub advice: String,
 }
 
 impl Notification {
@@ -41,14 +80,46 @@ impl Notification {
     pub fn new(kind: Kind, time_ms: u64, text: &str) -> Self {
         let text = plain::line(text).into_owned();
         let id = Digest::of(format!("{time_ms} {text}").as_bytes()).to_string();
-        Self { id, kind, time_ms, node: None, name: None, text, link: None }
+        Self {
+            id,
+            kind,
+            time_ms,
+            node: None,
+            name: None,
+            text,
+            link: None,
+            list: None,
+            url: None,
+            state: None,
+            outage: None,
+            is_symptom: false,
+            summary: None,
+            super_url: None,
+            warns_of_failure: false,
+        }
+    }
+
+    /// Lets it share a text with others that have this predicate, which follows "25 nodes".
+    #[must_use]
+    pub fn in_plural(self, predicate: &'static str, detail: &str) -> Self {
+        let summary = Summary { predicate: Some(predicate), detail: detail.into(), ..Summary::default() };
+        Self { summary: Some(summary), ..self }
+    }
+
+    /// The page that shows this node with others: the outages since its own began, or else all nodes.
+    pub fn overview_link(&self) -> Option<String> {
+        let url = self.super_url.as_ref()?;
+        Some(match &self.outage {
+            Some(outage) => format!("{url}/#/outages?from={}", format_utc(outage.from_ms).replace(' ', "T")),
+            None => format!("{url}/#/nodes"),
+        })
     }
 
     /// Adds the link to the console at `super_url`: to the node's page, or else to the first page.
     #[must_use]
     pub fn linked_to(self, super_url: Option<&str>) -> Self {
         let link = |url: &str| self.node.as_ref().map_or_else(|| format!("{url}/"), |node| node_page(url, node));
-        Self { link: super_url.map(link), ..self }
+        Self { link: super_url.map(link), super_url: super_url.map(Into::into), ..self }
     }
 }
 
@@ -103,18 +174,22 @@ impl Subject<'_> {
         until_ms: Option<u64>,
         cause: Option<&Cause>,
     ) -> Notification {
-        let report = |kind, consequence: &str| {
+        let report = |kind, plural, consequence: &str| {
             let why = after_standing(standing.name(), reason);
-            self.caused(kind, &format!("is {standing}{why}{consequence}"), cause)
+            let detail = with_cause(&format!("{standing}{why}{consequence}"), cause);
+            self.caused(kind, &format!("is {standing}{why}{consequence}"), cause).in_plural(plural, &detail)
         };
+        let recovered = |singular, plural| self.notification(Kind::Recovered, singular, None).in_plural(plural, "");
         match standing {
-            Standing::Good => self.notification(Kind::Recovered, "is in good standing again", None),
-            Standing::Probation => self.notification(Kind::Recovered, "is back after its ban, on probation", None),
-            Standing::Warned => report(Kind::Warned, ""),
-            Standing::Suspended => report(Kind::Suspended, " (not paid meanwhile)"),
+            Standing::Good => recovered("is in good standing again", "are in good standing again"),
+            Standing::Probation => {
+                recovered("is back after its ban, on probation", "are back after their bans, on probation")
+            }
+            Standing::Warned => report(Kind::Warned, "are warned", ""),
+            Standing::Suspended => report(Kind::Suspended, "are suspended", " (not paid meanwhile)"),
             Standing::Banned => {
                 let until = until_ms.map(|ms| format!(" (until about {})", format_utc(ms))).unwrap_or_default();
-                report(Kind::Banned, &until)
+                report(Kind::Banned, "are banned", &until)
             }
         }
     }
@@ -122,6 +197,18 @@ impl Subject<'_> {
     /// Reports a warning that the owner should act on.
     pub fn warning(self, warning: &str, cause: Option<&Cause>) -> Notification {
         self.caused(Kind::Warning, &format!("needs attention: {warning}"), cause)
+            .in_plural("need attention", &with_cause(warning, cause))
+    }
+
+    /// Reports a warning that is only about a failure and its consequences, such as a coming ban.
+    pub fn failure_warning(self, warning: &str, cause: Option<&Cause>) -> Notification {
+        Notification { warns_of_failure: true, ..self.warning(warning, cause) }
+    }
+
+    /// Reports the end of the node's warnings.
+    pub fn cleared(self) -> Notification {
+        self.notification(Kind::Cleared, "no longer needs attention", Some("its warning has ended"))
+            .in_plural("no longer need attention", "")
     }
 
     /// Reports an operator's answer to the owner's objection.
@@ -132,7 +219,12 @@ impl Subject<'_> {
     /// Reports that the owner has retired the node.
     pub fn retired(self, reason: Option<&str>) -> Notification {
         self.notification(Kind::Retired, "was retired by its owner", reason)
+            .in_plural("were retired by their owners", reason.unwrap_or_default())
     }
+}
+
+fn with_cause(text: &str, cause: Option<&Cause>) -> String {
+    cause.map_or_else(|| text.into(), |cause| format!("{}; {text}", cause.text))
 }
 
 #[cfg(test)]

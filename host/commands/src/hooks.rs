@@ -8,6 +8,7 @@
 mod command;
 mod message;
 mod queue;
+mod text;
 mod webhook;
 
 use std::fmt;
@@ -77,6 +78,13 @@ impl fmt::Display for Hook {
     }
 }
 
+/// The notification as the hooks of a config get it; `None` if they do not want it.
+pub fn select(config: &NotifyConfig, mut notification: Notification) -> Option<Notification> {
+    // A receiver that names a kind wants to read it, and may not get the texts about outages.
+    notification.is_symptom &= config.kinds.is_empty();
+    config.wants(notification.kind).then_some(notification)
+}
+
 /// The running hooks of a process.
 pub struct Notifier {
     queues: Vec<Arc<Queue>>,
@@ -104,7 +112,7 @@ impl Notifier {
     pub fn sink(&self) -> Option<Sink> {
         let (queues, config) = (self.queues.clone(), self.config.clone());
         let sink: Sink = Arc::new(move |notification: Notification| {
-            if config.wants(notification.kind) {
+            if let Some(notification) = select(&config, notification) {
                 queues.iter().for_each(|queue| queue.push(notification.clone()));
             }
         });

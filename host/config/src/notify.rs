@@ -109,8 +109,16 @@ kernel::named_enum! {
     #[derive(PartialOrd, Ord, Serialize)]
     #[serde(rename_all = "lowercase")]
     pub enum Kind {
+        /// A node has an outage of more than one round.
+        Down = "down",
+        /// That node serves again.
+        Up = "up",
+        /// That node has left the network instead.
+        Gone = "gone",
         /// A node has a new warning, such as the early warning of a ban.
         Warning = "warning",
+        /// That warning has ended.
+        Cleared = "cleared",
         /// A node's standing became `warned`.
         Warned = "warned",
         /// A node was suspended.

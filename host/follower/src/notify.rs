@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::notify::condition::Condition;
+use api::notify::symptoms::{Failure, Symptoms};
 use api::notify::{Kind, Notification, Sink, Subject};
 use api::view::{Cause, CauseKind};
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use kernel::round::Presence;
 use kernel::{NodeId, Standing};
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
@@ -30,6 +32,29 @@ struct Reported {
     condition: Condition,
     #[serde(default)]
     service: ServiceAlerts,
+    #[serde(default)]
+    symptoms: Symptoms,
+}
+
+impl Reported {
+    /// Notes the next condition. An alert about the service is the one text about its failure.
+    fn update(&mut self, next: Condition, view: &FollowerView, subject: Subject<'_>) -> Vec<Notification> {
+        let mut all = self.service.update(view, subject);
+        let is_failing = self.service.is_unhealthy || failed_check(view).is_some();
+        let failure = if is_failing { Failure::Reported } else { Failure::None };
+        for mut change in next.changes_since(&self.condition, subject) {
+            // A failed check does not explain a lost contact.
+            let is_unexplained = change.kind == Kind::Offline && !self.service.is_unhealthy;
+            self.symptoms.classify(&mut change, if is_unexplained { Failure::None } else { failure });
+            all.push(change);
+        }
+        // No later text about the service would carry the end of the standing.
+        if !self.service.is_unhealthy && !self.service.fails_checks {
+            self.symptoms.reveal_standing();
+        }
+        self.condition = next;
+        all
+    }
 }
 
 /// The alerts about the service that are not resolved.
@@ -112,6 +137,9 @@ pub async fn run(
                 (report.until_ms, report.warning.as_ref().map(|warning| warning.text.clone()));
             next.warning_causes =
                 report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
+            if report.status.presence != Presence::Up {
+                next.keep_warning_of(&reported.condition);
+            }
         }
         let mut has_contact = view.is_attached();
         let mut earliest_offline = offline_at.unwrap_or(now + OFFLINE_AFTER);
@@ -138,9 +166,8 @@ pub async fn run(
         next.offline =
             offline_at.and_then(|at| next.offline.take().or_else(|| (at <= now).then(|| offline_cause(&view))));
         let subject = Subject { node, name: Some(&name), time_ms: system_time_ms() };
-        let changes = [reported.service.update(&view, subject), next.changes_since(&reported.condition, subject)];
-        changes.into_iter().flatten().for_each(|change| sink(change.linked_to(view.super_url())));
-        (reported.condition, last_status) = (next, view.status);
+        reported.update(next, &view, subject).into_iter().for_each(|change| sink(change.linked_to(view.super_url())));
+        last_status = view.status;
         file.store(&reported).await;
         let wake_at = offline_at.filter(|at| *at > now);
         tokio::select! {
@@ -162,7 +189,6 @@ fn offline_cause(view: &FollowerView) -> String {
 mod tests {
     use std::sync::{Arc, mpsc};
 
-    use kernel::round::Presence;
     use kernel::{MemberStatus, Points, RoundId};
     use wire::message::FollowerStatus;
 
@@ -184,8 +210,25 @@ mod tests {
             until: None,
         };
         let checks = Some(enforced(&[(outcome, "answered 404")]));
-        let status = Some(FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None });
+        let status =
+            Some(FollowerStatus { status, until_ms: None, warning: None, checks, maintenance: None, state: None });
         FollowerView { status, ..FollowerView::default() }
+    }
+
+    #[test]
+    fn the_alert_about_a_failed_check_is_the_only_text_until_a_ban() {
+        let mut reported = Reported::default();
+        let mut texts = |standing, outcome| -> Vec<Kind> {
+            let mut next = Condition::default();
+            next.standing = standing;
+            let all =
+                reported.update(next, &checked(standing, outcome), Subject { node: NODE, name: None, time_ms: 0 });
+            all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
+        };
+        assert_eq!(texts(Standing::Warned, CheckOutcome::Failed), [Kind::Alert]);
+        assert_eq!(texts(Standing::Suspended, CheckOutcome::Failed), []);
+        assert_eq!(texts(Standing::Good, CheckOutcome::Passed), [Kind::Resolved]);
+        assert_eq!(texts(Standing::Banned, CheckOutcome::Failed), [Kind::Alert, Kind::Banned]);
     }
 
     #[tokio::test]

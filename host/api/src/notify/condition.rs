@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kernel::Standing;
 use kernel::base::format::format_duration;
+use kernel::checks::result::CheckOutcome;
 use kernel::members::warning::WarningCause;
 use kernel::points::address::PayoutAddress;
 use kernel::round::Presence;
@@ -109,7 +110,7 @@ impl Condition {
         });
         let check = node.check.as_ref().filter(|check| detail.warning.is_none() && check.warning().is_some());
         let check_cause = check.map(|_| WarningCause::FailedCheck.name().into());
-        Some(Self {
+        let mut next = Self {
             standing,
             reason: detail.reason.clone(),
             cause: detail.cause.clone(),
@@ -123,7 +124,26 @@ impl Condition {
             is_retired: node.retired,
             is_dropped: node.list.as_ref().is_some_and(|list| list.dropped),
             is_silenced_by_ban,
-        })
+        };
+        let is_unchecked = node.check.as_ref().is_some_and(|check| check.outcome == CheckOutcome::Unknown.name());
+        if presence != Presence::Up.name() || is_unchecked && self.check_reason.is_some() {
+            next.keep_warning_of(self);
+        }
+        Some(next)
+    }
+
+    /// Call this unless the node is known to serve. A ban or a suspect round removes a warning too, but is no all-clear.
+    pub fn keep_warning_of(&mut self, before: &Self) {
+        if !self.needs_attention() {
+            self.warning.clone_from(&before.warning);
+            self.warning_causes.clone_from(&before.warning_causes);
+            self.check_reason = before.check_reason;
+        }
+    }
+
+    /// Some policies pay only in a few rounds, and each pause would be a notification.
+    fn needs_attention(&self) -> bool {
+        self.warning.is_some() && self.warning_causes != [WarningCause::NoPoints.name()]
     }
 
     /// The condition to compare a first one with: current problems are then reported, and old news is not.
@@ -152,17 +172,20 @@ impl Condition {
             return all;
         }
         if self.is_dropped && !before.is_dropped {
-            all.push(subject.notification(
-                Kind::Alert,
-                "was dropped from its list",
-                Some("it is neither checked nor paid"),
-            ));
+            let alert =
+                subject.notification(Kind::Alert, "was dropped from its list", Some("it is neither checked nor paid"));
+            all.push(alert.in_plural("were dropped from their lists", ""));
         } else if before.is_dropped && !self.is_dropped {
-            all.push(subject.notification(Kind::Resolved, "is no longer dropped from its list", None));
+            let resolved = subject.notification(Kind::Resolved, "is no longer dropped from its list", None);
+            all.push(resolved.in_plural("are no longer dropped from their lists", ""));
         }
         match (&before.offline, &self.offline) {
-            (None, Some(why)) => all.push(subject.notification(Kind::Offline, "is offline", Some(why))),
-            (Some(_), None) => all.push(subject.notification(Kind::Online, "is online again", None)),
+            (None, Some(why)) => {
+                all.push(subject.notification(Kind::Offline, "is offline", Some(why)).in_plural("are offline", ""))
+            }
+            (Some(_), None) => {
+                all.push(subject.notification(Kind::Online, "is online again", None).in_plural("are online again", ""))
+            }
             (None, None) | (Some(_), Some(_)) => {}
         }
         if self.standing != before.standing {
@@ -171,7 +194,15 @@ impl Condition {
         if let Some(warning) = self.warning.as_ref().filter(|_| self.has_new_warning(before)) {
             let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
             let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
-            all.push(subject.warning(warning, self.cause.as_ref().filter(|_| is_early)));
+            let cause = self.cause.as_ref().filter(|_| is_early);
+            let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
+            if self.warning_causes.iter().all(|cause| is_failure(cause)) {
+                all.push(subject.failure_warning(warning, cause));
+            } else {
+                all.push(subject.warning(warning, cause));
+            }
+        } else if before.needs_attention() && !self.needs_attention() {
+            all.push(subject.cleared());
         }
         all
     }
@@ -179,8 +210,7 @@ impl Condition {
     /// Whether the warning is about another problem than the one before it. A countdown changes its text in each round,
     /// and must not cause a notification each time.
     fn has_new_warning(&self, before: &Self) -> bool {
-        // Some policies pay only in a few rounds, and each pause would be a notification.
-        if self.warning_causes == [WarningCause::NoPoints.name()] {
+        if !self.needs_attention() {
             return false;
         }
         let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
@@ -245,7 +275,8 @@ mod tests {
         assert_eq!(update("failed", "down", false), [Kind::Warning]);
         assert_eq!(update("failed", "down", true), [Kind::Alert]);
         assert_eq!(update("failed", "down", true), []);
-        assert_eq!(update("passed", "up", false), [Kind::Resolved]);
+        assert_eq!(update("unknown", "down", true), [], "a missing result is no all-clear");
+        assert_eq!(update("passed", "up", false), [Kind::Resolved, Kind::Cleared]);
     }
 
     #[test]

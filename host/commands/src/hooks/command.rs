@@ -4,6 +4,7 @@ use std::path::Path;
 
 use config::CommandLine;
 
+use super::message::MAIL_BYTES;
 use super::{DeliveryError, Message};
 use crate::external;
 
@@ -17,7 +18,7 @@ impl CommandHook {
     }
 
     pub(super) async fn run(&self, message: &Message) -> Result<(), DeliveryError> {
-        let (text, input) = (message.text(), format!("{}\n", message.to_json()));
+        let (text, input) = (message.text(MAIL_BYTES), format!("{}\n", message.to_json()));
         match external::run(&self.0, &[("PINGWARD_TEXT", &text)], input).await {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(DeliveryError::temporary(format!("the program ended with {status}"))),

@@ -1,16 +1,20 @@
 //! What a hook receives: some notifications, as JSON for programs and as text for chats.
 
-use std::collections::BTreeMap;
-
 use api::notify::Notification;
-use kernel::base::plain;
-use serde_json::{Value, json};
+use serde::Serialize;
 
+use super::text::{self, Paragraphs};
 use crate::text::pluralize;
 
-/// Length of the lines of notifications in a text, in UTF-16 units. With the summary after them, a text stays within
-/// the 2,000 that Discord accepts.
-const LINES_LENGTH: usize = 1_600;
+/// Limit of `content`, which is that of Discord.
+pub const CONTENT_BYTES: usize = 2_000;
+/// Limit of `text`. Slack splits a longer one, and Google Chat refuses it.
+pub const TEXT_BYTES: usize = 4_000;
+/// Limit of the text for a command. Linux allows 128 KiB for a variable.
+pub const MAIL_BYTES: usize = 100_000;
+/// The part of a text that is reserved for the number of lost notifications.
+const DROPPED_BYTES: usize = 100;
+const _: () = assert!(text::MIN_BYTES + DROPPED_BYTES <= CONTENT_BYTES);
 
 /// The content of one delivery.
 #[derive(Debug, Default)]
@@ -21,36 +25,42 @@ pub struct Message {
     pub dropped: usize,
 }
 
+/// Slack and the chats that follow its format show `text`; Discord shows `content`.
+#[derive(Serialize)]
+struct Body<'a> {
+    text: String,
+    content: String,
+    notifications: Vec<&'a Notification>,
+    dropped: usize,
+}
+
 impl Message {
-    /// A line for each notification. Those that do not fit are only counted.
-    pub fn text(&self) -> String {
-        let (mut lines, mut length, mut omitted) = (Vec::new(), 0, BTreeMap::<_, usize>::new());
-        for notification in &self.notifications {
-            // The prefix also keeps a name that begins with `-` from becoming an option in the user's script.
-            // The link stays clickable. It is built from a checked URL and a key, so it needs no filter.
-            let link = notification.link.as_ref().map(|link| format!(" {link}")).unwrap_or_default();
-            let line = format!("pingward: {}{link}", plain::for_chat(&notification.text));
-            length += line.encode_utf16().count() + 1;
-            if length <= LINES_LENGTH {
-                lines.push(line);
-            } else {
-                *omitted.entry(notification.kind).or_default() += 1;
-            }
-        }
-        if !omitted.is_empty() {
-            let counts: Vec<String> = omitted.iter().map(|(kind, count)| format!("{count} {}", kind.name())).collect();
-            lines.push(format!("and more: {}", counts.join(", ")));
-        }
+    /// The text for people, with as many names as fit.
+    pub fn text(&self, max_bytes: usize) -> String {
+        let news = self.notifications.iter().filter(|notification| !notification.is_symptom);
+        let mut text = Paragraphs::of(news).text(max_bytes.saturating_sub(DROPPED_BYTES));
         if self.dropped > 0 {
             let count = pluralize(&self.dropped, "earlier notification", "earlier notifications");
-            lines.push(format!("{count} could not be delivered"));
+            text += &format!("\n{count} could not be delivered");
         }
-        lines.join("\n")
+        text
     }
 
-    /// The body. Slack and the chats that follow its format show `text`; Discord shows `content`.
-    pub fn to_json(&self) -> Value {
-        let text = self.text();
-        json!({ "text": text, "content": text, "notifications": self.notifications, "dropped": self.dropped })
+    /// The body.
+    pub fn to_json(&self) -> String {
+        self.json_of_last(self.notifications.len())
+    }
+
+    /// The body with the whole text, but only with the last `count` notifications. The others count as dropped.
+    pub(super) fn json_of_last(&self, count: usize) -> String {
+        let omitted = self.notifications.len().saturating_sub(count);
+        let body = Body {
+            text: self.text(TEXT_BYTES),
+            content: self.text(CONTENT_BYTES),
+            notifications: self.notifications.iter().skip(omitted).collect(),
+            dropped: self.dropped + omitted,
+        };
+        // Serialising plain structs cannot fail.
+        serde_json::to_string(&body).unwrap_or_default()
     }
 }

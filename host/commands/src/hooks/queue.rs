@@ -1,4 +1,7 @@
 //! The queue of one hook, and the retries of its deliveries.
+//!
+//! A chat refuses a message without a text, and a script would send an empty mail. So symptoms, which have no text, wait
+//! for the next message.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,12 +12,11 @@ use net::retry::RetryDelay;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::text::Paragraphs;
 use super::{DeliveryError, Message};
 
-/// Most notifications that wait for a hook. If there are more, the oldest one is dropped.
-pub const CAPACITY: usize = 10_000;
-/// Most notifications in one message.
-const BATCH: usize = 100;
+/// Most notifications with a text that wait for a hook, and most without one. If there are more, the oldest one is dropped.
+pub const CAPACITY: usize = 20_000;
 /// Wait for the other notifications of the same round, so that they share a message.
 const GATHER_DELAY: Duration = Duration::from_millis(200);
 /// Shortest time between two messages, because chats limit their rate.
@@ -30,7 +32,10 @@ pub struct Queue(watch::Sender<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    notifications: VecDeque<Notification>,
+    /// Both have the position of each notification in their common order.
+    news: VecDeque<(u64, Notification)>,
+    symptoms: VecDeque<(u64, Notification)>,
+    pushed: u64,
     /// Lost notifications that the receiver does not know of yet.
     dropped: usize,
     is_closed: bool,
@@ -40,11 +45,13 @@ impl Queue {
     /// Adds a notification without waiting.
     pub fn push(&self, notification: Notification) {
         self.0.send_modify(|waiting| {
-            if waiting.notifications.len() >= CAPACITY {
-                waiting.notifications.pop_front();
+            let queue = if notification.is_symptom { &mut waiting.symptoms } else { &mut waiting.news };
+            if queue.len() >= CAPACITY {
+                queue.pop_front();
                 waiting.dropped += 1;
             }
-            waiting.notifications.push_back(notification);
+            queue.push_back((waiting.pushed, notification));
+            waiting.pushed += 1;
         });
     }
 
@@ -74,14 +81,20 @@ impl Queue {
     /// Returns `false` if the queue is closed and empty.
     async fn wait_for_notification(&self) -> bool {
         let mut changes = self.0.subscribe();
-        let waiting = changes.wait_for(|waiting| waiting.is_closed || !waiting.notifications.is_empty()).await;
-        waiting.is_ok_and(|waiting| !waiting.notifications.is_empty())
+        let waiting = changes.wait_for(|waiting| waiting.is_closed || !waiting.news.is_empty()).await;
+        waiting.is_ok_and(|waiting| !waiting.news.is_empty())
     }
 
     fn take_message(&self) -> Message {
         let mut message = Message::default();
         self.0.send_modify(|waiting| {
-            message.notifications.extend(waiting.notifications.drain(..waiting.notifications.len().min(BATCH)));
+            let count = Paragraphs::of(waiting.news.iter().map(|(_, notification)| notification)).taken();
+            let mut taken: Vec<_> = waiting.news.drain(..count).collect();
+            let end = waiting.news.front().map_or(waiting.pushed, |(position, _)| *position);
+            let count = waiting.symptoms.partition_point(|(position, _)| *position < end);
+            taken.extend(waiting.symptoms.drain(..count));
+            taken.sort_by_key(|(position, _)| *position);
+            message.notifications = taken.into_iter().map(|(_, notification)| notification).collect();
             message.dropped = std::mem::take(&mut waiting.dropped);
         });
         message

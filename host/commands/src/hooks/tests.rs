@@ -1,10 +1,15 @@
 use std::cell::RefCell;
 use std::future::ready;
 
-use api::notify::Kind;
+use api::notify::{Kind, Subject, Summary};
+use api::view::{Cause, CauseKind, NodeState, OutageView};
 use config::WebhookUrl;
 use http_body_util::BodyExt as _;
+use kernel::{NodeId, Standing};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
+use super::message::{CONTENT_BYTES, MAIL_BYTES, TEXT_BYTES};
 use super::queue::{ATTEMPTS, CAPACITY};
 use super::*;
 
@@ -12,11 +17,61 @@ fn message(text: &str, count: usize) -> Message {
     Message { notifications: vec![Notification::new(Kind::Banned, 1, text); count], dropped: 0 }
 }
 
-/// Delivers numbered notifications to a server whose first answers are `failures`. Returns the first number and the
-/// count of dropped notifications in each attempt.
+fn body(message: &Message) -> Value {
+    serde_json::from_str(&message.to_json()).unwrap()
+}
+
+fn about(number: u16, make: impl Fn(Subject<'_>) -> Notification) -> Notification {
+    let mut key = [0; 32];
+    key[..2].copy_from_slice(&number.to_be_bytes());
+    let name = format!("mirror-{number}");
+    make(Subject { node: NodeId(key), name: Some(&name), time_ms: 0 }).linked_to(Some("https://ward.example"))
+}
+
+fn moved(number: u16, standing: Standing) -> Notification {
+    about(number, |subject| subject.standing(standing, None, None, None))
+}
+
+fn down(number: u16, reason: &str) -> Notification {
+    let cause = Cause::new(CauseKind::FailedCheck, Some(reason));
+    let timed_reason = reason.ends_with("behind").then_some(1);
+    let mut down = about(number, |subject| subject.notification(Kind::Down, "is down", None));
+    down.summary =
+        Some(Summary { predicate: None, detail: cause.text.clone(), timed_reason, advice: "Repair it.".into() });
+    down.state = Some(NodeState::Down);
+    down.outage = Some(Box::new(OutageView {
+        round: 1,
+        from_ms: u64::from(number) * 1_000,
+        until_ms: None,
+        duration_ms: 0,
+        cause,
+        doubtful: false,
+        maintenance: false,
+        never_served: false,
+        count: 1,
+    }));
+    down
+}
+
+/// The messages that a hook with these `kinds` gets.
+async fn delivered(kinds: &[&str], all: impl IntoIterator<Item = Notification>) -> Vec<Arc<Message>> {
+    let config = NotifyConfig { kinds: kinds.iter().map(|kind| (*kind).into()).collect(), ..NotifyConfig::default() };
+    let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
+    all.into_iter().filter_map(|one| select(&config, one)).for_each(|one| queue.push(one));
+    queue.close();
+    let server = |message| {
+        seen.borrow_mut().push(message);
+        ready(Ok(()))
+    };
+    queue.deliver_all("test", server).await;
+    seen.into_inner()
+}
+
+/// Delivers numbered notifications, of which 100 fill a text, to a server whose first answers are `failures`.
+/// Returns the first number and the count of dropped notifications in each attempt.
 async fn attempts(count: usize, failures: &[u16]) -> Vec<(u64, usize)> {
     let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
-    (0..count).for_each(|number| queue.push(Notification::new(Kind::Banned, number as u64, "")));
+    (0..count).for_each(|number| queue.push(Notification::new(Kind::Banned, number as u64, "12345678")));
     queue.close();
     let server = |message: Arc<Message>| {
         let status = failures.get(seen.borrow().len()).copied().unwrap_or(204);
@@ -35,20 +90,96 @@ async fn temporary_failures_are_retried_and_the_receiver_learns_of_every_loss() 
     assert_eq!(attempts(CAPACITY + 7, &[]).await[..2], [(7, 7), (107, 0)]);
 }
 
-#[test]
-fn the_text_fits_a_chat_and_mentions_nobody() {
+#[tokio::test(start_paused = true)]
+async fn each_text_fits_a_chat_and_mentions_nobody() {
     let original = "@everyone <!channel> [click](https://a.example)";
-    let body = message(original, 100).to_json();
-    let text = body["content"].as_str().unwrap();
-    assert!(!text.contains(['@', '<', '[']) && text.chars().count() < 2_000, "{text}");
-    assert!(text.ends_with(&format!("and more: {} banned", 101 - text.lines().count())), "{text}");
-    assert_eq!(body["notifications"][99]["text"], original);
+    let mut all = message(original, 100).notifications;
+    all.extend(message(&original.repeat(100), 1).notifications);
+    all.extend((0..300).map(|number| down(number, &format!("{} {original}", number % 30))));
+    all.iter_mut().for_each(|one| one.name = Some("@here".into()));
+    let bodies: Vec<Value> = delivered(&[], all).await.iter().map(|message| body(message)).collect();
+    let texts: Vec<&str> = bodies.iter().map(|body| body["content"].as_str().unwrap()).collect();
+    assert!(texts.iter().all(|text| !text.contains(['@', '<', '[']) && text.len() <= CONTENT_BYTES), "{texts:?}");
+    assert_eq!(texts.concat().matches("pingward: ").count(), 102);
+    assert_eq!(bodies[0]["notifications"][0]["text"], original);
+}
+
+#[test]
+fn nodes_that_fail_together_are_named_by_cause_with_one_advice_and_one_link() {
+    let causes = [(4, "2 h behind"), (10, "answered 404"), (9, "answered 404"), (5, "3 h behind"), (2, "answered 404")];
+    let message = Message { notifications: causes.map(|(number, reason)| down(number, reason)).into(), dropped: 0 };
+    let expected = "pingward: 5 nodes are down (since 1970-01-01 00:00:02Z):
+- failed its check: answered 404 (3): mirror-2, mirror-9, mirror-10
+- failed its check: 2 h behind, or similar (2): mirror-4, mirror-5
+Repair it.
+https://ward.example/#/outages?from=1970-01-01T00:00:02Z";
+    assert_eq!(message.text(CONTENT_BYTES), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn thousands_of_nodes_are_one_message_with_all_names_that_fit() {
+    let all = (0..5_000).map(|number| down(number, if number < 4_999 { "answered 404" } else { "rare" }));
+    let messages = delivered(&[], all).await;
+    assert_eq!((messages.len(), messages[0].notifications.len()), (1, 5_000));
+    for limit in [CONTENT_BYTES, TEXT_BYTES] {
+        let text = messages[0].text(limit);
+        let rest = format!("and {} more: https://ward.example/#/outages?", 5_000 - text.matches("mirror-").count());
+        assert!(text.contains(&rest) && text.contains("rare (1): mirror-4999"), "{text}");
+        assert!((limit - 150..=limit).contains(&text.len()), "{}", text.len());
+    }
+    let mail = messages[0].text(MAIL_BYTES);
+    assert_eq!(mail.matches("mirror-").count(), 5_000);
+    assert!(mail.lines().all(|line| line.len() < 998));
+}
+
+#[test]
+fn the_last_word_about_a_node_is_its_last_change() {
+    let notifications = vec![moved(1, Standing::Good), moved(2, Standing::Banned), moved(2, Standing::Good)];
+    let text = Message { notifications, dropped: 0 }.text(TEXT_BYTES);
+    assert!(text.lines().next_back().unwrap().contains("mirror-2 (00020000) is in good standing again"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_symptom_travels_in_the_json_of_the_next_text_unless_the_hook_names_its_kind() {
+    let symptom = |standing| {
+        let mut symptom = moved(1, standing);
+        symptom.is_symptom = true;
+        symptom
+    };
+    assert!(delivered(&[], [symptom(Standing::Warned)]).await.is_empty());
+    let all = vec![symptom(Standing::Warned), down(1, "answered 404"), symptom(Standing::Suspended)];
+    let message = delivered(&[], all.clone()).await.remove(0);
+    assert_eq!(message.notifications, all);
+    assert_eq!(message.text(TEXT_BYTES), format!("pingward: {} {}", all[1].text, all[1].link.as_ref().unwrap()));
+    assert!(delivered(&["suspended"], all).await[0].text(TEXT_BYTES).contains("mirror-1 (00010000) is suspended"));
+}
+
+#[tokio::test]
+async fn a_server_that_refuses_a_large_body_still_gets_the_whole_text() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let webhook = Webhook::new(WebhookUrl::parse(&format!("http://{}/", listener.local_addr().unwrap())).unwrap());
+    let answer = async |status: u16| {
+        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+        let mut head = String::new();
+        while stream.read_line(&mut head).await.unwrap() > 2 {}
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap();
+        let mut body = vec![0; length];
+        stream.read_exact(&mut body).await.unwrap();
+        stream.write_all(format!("HTTP/1.1 {status} -\r\n\r\n").as_bytes()).await.unwrap();
+        serde_json::from_slice::<Value>(&body).unwrap()
+    };
+    let message = Message { notifications: (0..150).map(|number| down(number, "answered 404")).collect(), dropped: 0 };
+    let server = async { (answer(413).await, answer(204).await) };
+    let (posted, (first, second)) = tokio::join!(Box::pin(webhook.post(&message)), server);
+    posted.unwrap();
+    assert_eq!(first["text"], second["text"]);
+    assert_eq!([&first["dropped"], &second["dropped"]], [0, 50]);
 }
 
 #[tokio::test]
 async fn the_request_for_google_chat_has_only_the_text() {
     let webhook = Webhook::new(WebhookUrl::parse("https://chat.googleapis.com?key=1").unwrap());
-    let request = webhook.request(&message("hello", 1)).unwrap();
+    let request = webhook.request(&message("hello", 1), 1).unwrap();
     assert_eq!(request.uri(), "/?key=1");
     assert_eq!(request.into_body().collect().await.unwrap().to_bytes(), r#"{"text":"pingward: hello"}"#);
 }
@@ -60,14 +191,14 @@ async fn a_command_gets_the_message_as_data() {
     let message = message("$(echo a) `echo b` \"; echo c", 1);
     hook("cat > input; printf %s \"$PINGWARD_TEXT\" > text").run(&message).await.unwrap();
     let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
-    assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text()));
+    assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text(MAIL_BYTES)));
     assert!(hook("exit 3").run(&message).await.unwrap_err().message.ends_with("status: 3"));
 }
 
 #[test]
 fn each_line_ends_with_its_link() {
     let notification = Notification::new(Kind::Alert, 1, "no leader").linked_to(Some("http://[::1]:8080"));
-    let body = Message { notifications: vec![notification], dropped: 0 }.to_json();
+    let body = body(&Message { notifications: vec![notification], dropped: 0 });
     assert_eq!(body["text"], "pingward: no leader http://[::1]:8080/");
     assert_eq!(body["notifications"][0]["link"], "http://[::1]:8080/");
 }

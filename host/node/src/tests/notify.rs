@@ -80,6 +80,7 @@ fn attached(standing: Standing, warning: Option<&str>) -> FollowerView {
             warning: warning.map(|text| Warning::new(WarningCause::Ban, text.into())),
             checks: None,
             maintenance: None,
+            state: None,
         }),
         ..FollowerView::default()
     }
@@ -96,6 +97,7 @@ async fn a_follower_reports_each_kind() {
     for (view, kind) in [
         (attached(Standing::Good, None), Kind::Online),
         (attached(Standing::Good, Some("1 of 5 misses")), Kind::Warning),
+        (attached(Standing::Good, None), Kind::Cleared),
         (attached(Standing::Warned, None), Kind::Warned),
         (attached(Standing::Suspended, None), Kind::Suspended),
         (banned(), Kind::Banned),

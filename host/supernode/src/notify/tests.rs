@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use api::notify::condition::Condition;
+use api::notify::{Kind, Subject};
 use api::view::{NodeDetail, NodeObservation};
 use kernel::members::owner::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
@@ -58,10 +59,13 @@ impl Watched {
 
     /// What a super sends for all commands so far.
     fn sent_by_super(&self, leader: Leader) -> Vec<Kind> {
-        let (events, (mut reporter, sent)) = (Events::new(1), reporter());
+        let (events, (reporter, sent)) = (Events::new(1), reporter());
+        let mut members = ReportedMembers::default();
         let all = self.cluster.log.iter().flat_map(|(_, outcome)| &outcome.events);
         all.for_each(|event| events.publish_cluster_event(event, &self.cluster.state));
-        events.stored().iter().for_each(|event| reporter.report_event(event, leader));
+        for event in events.stored().iter() {
+            reporter.send(members.after_event(event, &self.cluster.state, |_| None), leader);
+        }
         sent()
     }
 }
@@ -76,7 +80,7 @@ fn a_crash_is_reported_as_offline_although_the_ban_comes_first() {
     assert_eq!(late.read(), [Offline, Banned], "a watcher that starts later reports it too");
     watched.cluster.down.clear();
     assert!(watched.cluster.join(watched.node));
-    assert_eq!(watched.rounds(2), [(1, Recovered), (2, Online)]);
+    assert_eq!(watched.rounds(2), [(1, Recovered), (2, Online), (2, Kind::Cleared)]);
     assert_eq!(watched.sent_by_super(Leader::This), [Warned, Suspended, Banned, Recovered]);
     assert_eq!(watched.sent_by_super(Leader::Other), []);
 }
@@ -129,12 +133,118 @@ fn an_objection_its_answer_and_a_retirement_are_reported() {
 }
 
 #[test]
-fn a_super_reports_an_early_warning_and_lost_events() {
-    let (events, (mut reporter, sent)) = (Events::new(1), reporter());
-    events.publish_warning(1, kernel::RoundId(1), &Watched::new().node, None, "1 of 5 misses");
-    events.stored().iter().for_each(|event| reporter.report_event(event, Leader::This));
+fn a_super_reports_lost_events() {
+    let (mut reporter, sent) = reporter();
     reporter.has_lost_events = true;
     let start = Instant::now();
     (0..10).for_each(|second| reporter.report_alerts(Vec::new(), Leader::This, start + Duration::from_secs(second)));
-    assert_eq!(sent(), [Kind::Warning, Kind::Alert, Kind::Resolved]);
+    assert_eq!(sent(), [Kind::Alert, Kind::Resolved]);
+}
+
+/// A cluster, and what a super reports about it.
+struct Operated {
+    cluster: TestCluster,
+    node: NodeId,
+    members: ReportedMembers,
+    /// The kinds that only programs got.
+    symptoms: Vec<Kind>,
+}
+
+impl Operated {
+    fn new() -> Self {
+        let cluster = TestCluster::new(Settings::default(), 4);
+        let mut operated =
+            Self { node: cluster.nodes[0], cluster, members: ReportedMembers::default(), symptoms: Vec::new() };
+        assert_eq!(operated.rounds(1), []);
+        operated
+    }
+
+    /// Settles rounds, and restarts the super after each one. Returns the kinds that people read.
+    fn rounds(&mut self, count: u32) -> Vec<Kind> {
+        let mut all = Vec::new();
+        for _ in 0..count {
+            self.cluster.settle(0);
+            let (events, state) = (Events::new(1), &self.cluster.state);
+            for (_, outcome) in self.cluster.log.drain(..) {
+                outcome.events.iter().for_each(|event| events.publish_cluster_event(event, state));
+            }
+            if state.members[&self.node].hot.strikes == 1 {
+                events.publish_warning(1, state.meta.settled, &self.node, None, "1 of 5 misses");
+            }
+            all.extend(self.members.after_round(state));
+            all.extend(events.stored().iter().filter_map(|event| self.members.after_event(event, state, |_| None)));
+            self.members = serde_json::from_str(&serde_json::to_string(&self.members).unwrap()).unwrap();
+            assert_eq!(self.members.after_round(state), []);
+        }
+        self.symptoms.extend(all.iter().filter(|sent| sent.is_symptom).map(|sent| sent.kind));
+        all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
+    }
+
+    fn fail(&mut self, rounds: u32) -> Vec<Kind> {
+        self.cluster.down.insert(self.node);
+        let kinds = self.rounds(rounds);
+        self.cluster.down.clear();
+        kinds
+    }
+}
+
+#[test]
+fn the_operator_reads_down_and_up_and_programs_get_each_step() {
+    use Kind::{Cleared, Recovered, Suspended, Warned, Warning};
+    let mut operated = Operated::new();
+    assert_eq!([operated.fail(1), operated.rounds(4)].concat(), []);
+    assert_eq!(operated.fail(4), [Kind::Down]);
+    assert_eq!(operated.rounds(4), [Kind::Up]);
+    assert_eq!(operated.symptoms, [Warning, Cleared, Warning, Warned, Suspended, Cleared, Recovered]);
+}
+
+#[test]
+fn a_ban_is_news_and_a_retirement_ends_the_outage() {
+    let mut operated = Operated::new();
+    assert_eq!(operated.fail(9), [Kind::Down, Kind::Banned]);
+    assert!(operated.cluster.ask_as_owner(operated.node, OwnerAction::Retire { reason: String::new() }));
+    assert_eq!(operated.rounds(4).iter().filter(|kind| **kind == Kind::Gone).count(), 1);
+}
+
+#[test]
+fn failures_that_nobody_is_blamed_for_are_reported() {
+    let mut operated = Operated::new();
+    operated.cluster.down.extend(operated.cluster.nodes.clone());
+    assert_eq!(operated.rounds(5), [Kind::Down; 4]);
+    assert!(operated.cluster.state.meta.suspect);
+    operated.cluster.down.clear();
+    assert_eq!(operated.rounds(5), [Kind::Up; 4]);
+}
+
+#[test]
+fn a_node_that_an_operator_has_banned_is_down_only_if_it_does_not_return() {
+    let mut operated = Operated::new();
+    assert!(operated.cluster.operate(Operation::Ban { node: operated.node, rounds: 20 }));
+    assert_eq!(operated.fail(21), [Kind::Banned]);
+    assert_eq!(operated.fail(12), [Kind::Down]);
+}
+
+#[test]
+fn a_super_that_was_stopped_and_then_takes_over_sends_only_the_end() {
+    let mut operated = Operated::new();
+    assert_eq!(operated.fail(3), [Kind::Down]);
+    operated.members = ReportedMembers::default();
+    let _sent_by_the_leader = operated.members.after_round(&operated.cluster.state);
+    assert_eq!(operated.fail(1), []);
+    assert_eq!(operated.rounds(3), [Kind::Up]);
+}
+
+#[test]
+fn a_node_that_left_weeks_ago_is_no_news_and_neither_is_its_removal() {
+    for (days, expected) in [(0, &[Kind::Down, Kind::Gone][..]), (20, &[])] {
+        let mut operated = Operated::new();
+        operated.fail(9);
+        let (mut members, mut state) = (ReportedMembers::default(), operated.cluster.state);
+        state.meta.settled_ms += days * 86_400_000;
+        let mut all = members.after_round(&state);
+        state.members.remove(&operated.node);
+        state.meta.settled = state.meta.settled.next();
+        all.extend(members.after_round(&state));
+        assert_eq!(Vec::from_iter(all.iter().map(|sent| sent.kind)), expected);
+    }
 }

@@ -1,6 +1,6 @@
 //! `pingward notify watch`: sends notifications about some nodes, from the public API of a super.
 //!
-//! An event only says which node to read again. The notifications follow from the node's condition, so it does not
+//! An event only says which nodes to read again. The notifications follow from the node's condition, so it does not
 //! matter which super answers, or whether events were missed.
 
 mod reported;
@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::HookOptions;
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
-use crate::hooks::Notifier;
+use crate::hooks::{self, Notifier};
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
@@ -37,10 +37,12 @@ use crate::options::resolve;
 use crate::read::events::{Event, EventReader};
 use crate::text::{format_utc, print};
 
-const EVENTS: &str = "/v1/events?kinds=standing,warning,owner";
+const EVENTS: &str = "/v1/events?kinds=standing,warning,owner,round";
 /// Shortest and longest time between two readings of all nodes, and between two attempts to connect.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// Each node lengthens the shortest time between two readings, so that short rounds cause few requests.
+const PAUSE_PER_NODE: Duration = Duration::from_millis(100);
 
 /// Watch nodes, and send notifications about them until Ctrl-C
 ///
@@ -56,7 +58,7 @@ pub struct Watch {
     /// Each node's key, at least 8 digits of it, or its name; the default is the follower of --config
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
-    /// Report a node, or the supers, after this time without an answer
+    /// Report a node as offline, or the supers as silent, after this time without an answer
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_ms)]
     offline_after: u64,
     /// Report only these kinds of notifications, separated by commas
@@ -213,23 +215,38 @@ impl Watcher {
         let announced = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.group?.public_url);
         self.super_url = announced.into_iter().chain([api.address()]).find_map(|url| parse_public_url(&url).ok());
         tracing::info!(api = api.address(), nodes = self.reported.nodes().len(), "watching");
+        let mut has_new_round = true;
         loop {
             // A node that was shut down, or is missing in suspect rounds, causes no event.
             for node in self.reported.nodes() {
                 self.read_node(api, node).await?;
             }
             self.outage = None;
-            let resolved = self.reported.end_outage(system_time_ms());
-            self.report(Vec::from_iter(resolved)).await;
-            let next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
-            while let Ok(event) = timeout_at(next_reading, events.next_event()).await {
-                let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
-                let node = node_of(&event);
-                if let Some(node) = node.filter(|node| self.reported.watches(node)) {
-                    self.read_node(api, node).await?;
-                }
+            let mut changes = Vec::from_iter(self.reported.end_outage(system_time_ms()));
+            if has_new_round {
+                changes.extend(self.reported.end_round(system_time_ms()));
+            }
+            self.report(changes).await;
+            has_new_round = self.follow_events(api, &mut events).await?;
+        }
+    }
+
+    /// Follows the events until it is time to read all nodes. Returns whether a round was settled meanwhile.
+    async fn follow_events(&mut self, api: &ApiClient, events: &mut EventReader) -> Result<bool, Failure> {
+        let nodes = u32::try_from(self.reported.nodes().len()).unwrap_or(u32::MAX);
+        let earliest = Instant::now() + (PAUSE_PER_NODE * nodes).clamp(MIN_PAUSE, MAX_PAUSE);
+        let mut next_reading = Instant::now() + (self.offline_after / 2).clamp(MIN_PAUSE, MAX_PAUSE);
+        let mut has_new_round = false;
+        while let Ok(event) = timeout_at(next_reading, events.next_event()).await {
+            let event = event?.ok_or_else(|| Failure::plain("the super closed the stream"))?;
+            if EventKind::parse(&event.kind) == Some(EventKind::Round) {
+                has_new_round = true;
+                next_reading = next_reading.min(earliest);
+            } else if let Some(node) = node_of(&event).filter(|node| self.reported.watches(node)) {
+                self.read_node(api, node).await?;
             }
         }
+        Ok(has_new_round)
     }
 
     async fn read_node(&mut self, api: &ApiClient, node: NodeId) -> Result<(), Failure> {
@@ -240,7 +257,9 @@ impl Watcher {
                 vec![self.reported.replace_key(node, new_key, system_time_ms())]
             }
         };
-        self.report(changes).await;
+        if !changes.is_empty() {
+            self.report(changes).await;
+        }
         Ok(())
     }
 
@@ -251,12 +270,11 @@ impl Watcher {
 
     fn send(&self, notification: Notification) {
         let notification = notification.linked_to(self.super_url.as_deref());
+        let Some(notification) = hooks::select(&self.config, notification) else { return };
         let Notification { kind, time_ms, text, link, .. } = &notification;
-        if !self.config.wants(*kind) {
-            return;
-        }
         let line = match self.format {
             Format::Json => format!("{}\n", json!(notification)),
+            Format::Table if notification.is_symptom => String::new(),
             Format::Table => {
                 let link = link.as_ref().map(|link| format!(" {link}")).unwrap_or_default();
                 format!("{}  {:9}  {text}{link}\n", format_utc(*time_ms), kind.name())

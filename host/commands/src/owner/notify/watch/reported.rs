@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::notify::condition::Condition;
+use api::notify::outages::{LONG_ROUND_MS, ReportedOutages, Round};
+use api::notify::reading::Reading;
 use api::notify::{Kind, Notification, Subject};
 use api::view::NodeDetail;
 use kernel::NodeId;
@@ -17,6 +19,11 @@ pub struct Reported {
     nodes: BTreeMap<String, WatchedNode>,
     /// Whether an alert says that no super answers.
     has_outage_alert: bool,
+    #[serde(default)]
+    outages: ReportedOutages,
+    /// When this process last ended a round, ms since 1970.
+    #[serde(skip)]
+    round_ms: Option<u64>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -25,6 +32,9 @@ struct WatchedNode {
     condition: Option<Condition>,
     /// Whether an alert says that the node is not a member.
     has_removal_alert: bool,
+    /// Its last reading since the end of a round.
+    #[serde(skip)]
+    reading: Option<Reading>,
 }
 
 impl Reported {
@@ -39,6 +49,9 @@ impl Reported {
         let mut before = std::mem::take(&mut self.nodes);
         for key in self.keys.values() {
             self.nodes.entry(key.clone()).or_insert_with(|| before.remove(key).unwrap_or_default());
+        }
+        for node in before.keys().filter_map(|key| NodeId::parse(key).ok()) {
+            self.outages.forget(node, 0);
         }
     }
 
@@ -61,9 +74,16 @@ impl Reported {
         let Some(watched) = self.nodes.get_mut(&node.to_string()) else { return Vec::new() };
         let subject = Subject { node, name: detail.and_then(|detail| detail.node.name.as_deref()), time_ms };
         let last = watched.condition.clone().unwrap_or_default();
-        let Some(condition) = detail.and_then(|detail| last.updated(detail, offline_after)) else {
-            let is_new = !last.is_retired && !std::mem::replace(&mut watched.has_removal_alert, true);
-            return Vec::from_iter(is_new.then(|| subject.notification(Kind::Alert, "is not in the network", None)));
+        let condition = detail.and_then(|detail| last.updated(detail, offline_after));
+        let (Some(detail), Some(condition)) = (detail, condition) else {
+            watched.reading = None;
+            let mut all = Vec::from_iter(self.outages.forget(node, time_ms));
+            if !last.is_retired && !std::mem::replace(&mut watched.has_removal_alert, true) {
+                let mut alert = subject.notification(Kind::Alert, "is not in the network", None);
+                alert.is_symptom = !all.is_empty();
+                all.push(alert);
+            }
+            return all;
         };
         let is_back = std::mem::take(&mut watched.has_removal_alert);
         let mut all =
@@ -71,7 +91,19 @@ impl Reported {
         let before = watched.condition.take().unwrap_or_else(|| condition.without_problems());
         all.extend(condition.changes_since(&before, subject));
         watched.condition = Some(condition);
+        let reading = watched.reading.insert(Reading::of_detail(node, detail));
+        all.iter_mut().for_each(|notification| self.outages.annotate(notification, reading));
         all
+    }
+
+    /// Notes that all nodes were read after a new round.
+    pub fn end_round(&mut self, time_ms: u64) -> Vec<Notification> {
+        let readings: Vec<Reading> = self.nodes.values_mut().filter_map(|watched| watched.reading.take()).collect();
+        // The next round may be an hour away, so the outages that exist at the start do not wait for it.
+        let interval_ms =
+            self.round_ms.replace(time_ms).map_or(LONG_ROUND_MS, |last_ms| time_ms.saturating_sub(last_ms));
+        let number = self.outages.last_round().number.saturating_add(1);
+        self.outages.update(&readings, Round { number, time_ms, interval_ms })
     }
 
     /// Watches a node by its new key from now on.
@@ -79,7 +111,8 @@ impl Reported {
         let (old_text, new_text) = (old.to_string(), new.to_string());
         self.keys.values_mut().filter(|key| **key == old_text).for_each(|key| key.clone_from(&new_text));
         let watched = self.nodes.remove(&old_text).unwrap_or_default();
-        self.nodes.entry(new_text).or_insert(watched);
+        self.nodes.entry(new_text).or_insert(WatchedNode { reading: None, ..watched });
+        self.outages.replace_key(old, new);
         let subject = Subject { node: old, name: None, time_ms };
         subject.notification(Kind::Alert, &format!("has the new key {new}, at the request of its owner"), None)
     }
@@ -99,7 +132,7 @@ impl Reported {
 
 #[cfg(test)]
 mod tests {
-    use api::view::NodeView;
+    use api::view::{Cause, CauseKind, NodeState, NodeView, OutageView};
 
     use super::*;
     use crate::text::testing::KEY;
@@ -120,7 +153,45 @@ mod tests {
             NodeDetail { node, ..NodeDetail::default() }
         });
         let node = reported.key_of("attic").unwrap();
-        reported.update(node, detail.as_ref(), Duration::from_secs(60), 1).iter().map(|sent| sent.kind).collect()
+        let all = [reported.update(node, detail.as_ref(), Duration::from_secs(60), 1), reported.end_round(1)].concat();
+        assert!(all.iter().all(|sent| !sent.is_symptom), "an older super records no outages, so each kind has a text");
+        all.iter().map(|sent| sent.kind).collect()
+    }
+
+    #[test]
+    fn an_owner_reads_one_text_about_an_outage_and_one_about_its_end_across_restarts() {
+        let of_older_release = r#"{"keys":{},"nodes":{},"has_outage_alert":false}"#;
+        let mut reported: Reported = serde_json::from_str(of_older_release).unwrap();
+        let mut texts = |state: Option<NodeState>| -> Vec<Kind> {
+            reported = restarted(&reported);
+            let mut detail = NodeDetail::default();
+            detail.node.state.state = state;
+            detail.node.standing = Some("good".into());
+            if state == Some(NodeState::Down) {
+                let cause = Cause::new(CauseKind::NoConnection, None);
+                detail.outage = Some(OutageView {
+                    round: 1,
+                    from_ms: 0,
+                    until_ms: None,
+                    duration_ms: 1,
+                    cause,
+                    doubtful: false,
+                    maintenance: false,
+                    never_served: false,
+                    count: 1,
+                });
+                detail.outage_confirmed = true;
+                detail.node.standing = Some("suspended".into());
+            }
+            let changes = reported.update(NodeId::parse(KEY).unwrap(), state.and(Some(&detail)), Duration::MAX, 1);
+            let all = [changes, reported.end_round(1)].concat();
+            all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
+        };
+        assert_eq!(texts(Some(NodeState::Down)), [Kind::Down]);
+        assert_eq!(texts(Some(NodeState::Down)), []);
+        assert_eq!(texts(Some(NodeState::Up)), [Kind::Up]);
+        assert_eq!(texts(Some(NodeState::Down)), [Kind::Down]);
+        assert_eq!(texts(None), [Kind::Gone]);
     }
 
     #[test]

@@ -1,0 +1,69 @@
+//! The notifications about the beginning and the end of an outage.
+
+use kernel::base::format::format_duration;
+
+use super::Tracked;
+use crate::notify::{Kind, Notification, Summary};
+use crate::text::format_utc;
+use crate::view::{Cause, NodeState, OutageView};
+
+impl Tracked {
+    pub(super) fn down(&self, time_ms: u64) -> Notification {
+        let Cause { text: cause, cure, .. } = &self.outage.cause;
+        let from = format_utc(self.outage.from_ms);
+        let (predicate, history) = if self.outage.never_served {
+            (Some("have never served"), "It has never served".into())
+        } else if self.proof_ms > 0 {
+            let proof = format_duration(self.proof_ms);
+            let plural = "keep failing, so the next message comes when they serve steadily";
+            (Some(plural), format!("It keeps failing, so the next message comes when it has served for {proof}"))
+        } else {
+            (None, format!("The outage began at {from}"))
+        };
+        let state = self.reading.state.unwrap_or(NodeState::Unknown);
+        let text = format!("is {state}: it {cause}. {history}. {cure}");
+        let summary =
+            Summary { predicate, detail: cause.clone(), timed_reason: self.reading.timed_reason, advice: cure.clone() };
+        Notification { summary: Some(summary), ..self.notification(Kind::Down, &text, self.outage.clone(), time_ms) }
+    }
+
+    pub(super) fn up(&self, since_ms: u64, time_ms: u64) -> Notification {
+        let outage = self.outage_until(since_ms);
+        let (mut text, plural) = if outage.never_served {
+            ("serves for the first time".into(), "serve for the first time")
+        } else if self.proof_ms > 0 {
+            (format!("is back, and has served since {}", format_utc(since_ms)), "are back")
+        } else {
+            (format!("is back after {}", format_duration(outage.duration_ms)), "are back")
+        };
+        let mut state = self.reading.state.unwrap_or(NodeState::Unknown).to_string();
+        if self.reading.is_warned {
+            state += ", but still warned";
+        }
+        text += &format!(" (state: {state})");
+        self.notification(Kind::Up, &text, outage, time_ms).in_plural(plural, &state)
+    }
+
+    pub(super) fn gone(&self, time_ms: u64) -> Notification {
+        let state = self.reading.state.map_or_else(|| "no longer in the network".into(), |state| state.to_string());
+        let text = format!("is {state}, which ends its outage");
+        self.notification(Kind::Gone, &text, self.outage_until(time_ms), time_ms)
+            .in_plural("have left, which ends their outages", &state)
+    }
+
+    fn outage_until(&self, until_ms: u64) -> OutageView {
+        let duration_ms = until_ms.saturating_sub(self.outage.from_ms);
+        OutageView { until_ms: Some(until_ms), duration_ms, ..self.outage.clone() }
+    }
+
+    fn notification(&self, kind: Kind, predicate: &str, outage: OutageView, time_ms: u64) -> Notification {
+        let reading = &self.reading;
+        Notification {
+            list: reading.list.clone(),
+            url: reading.url.clone(),
+            state: reading.state,
+            outage: Some(Box::new(outage)),
+            ..reading.subject(time_ms).notification(kind, predicate, None)
+        }
+    }
+}

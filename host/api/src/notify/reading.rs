@@ -1,0 +1,116 @@
+//! What notifications about outages need to know of a node. A super reads it from its state, and a watcher from the API.
+
+use kernel::members::Member;
+use kernel::members::facts::LATELY_MS;
+use kernel::members::outages::OutageCause;
+use kernel::{NodeId, Standing, State};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::Subject;
+use crate::pool::url_of;
+use crate::view::{Cause, CauseKind, ListMembership, NodeDetail, NodeState, OutageView, name_of};
+
+/// A node's key in the file of a sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key(pub NodeId);
+
+impl Serialize for Key {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        NodeId::parse(&String::deserialize(deserializer)?).map(Self).map_err(D::Error::custom)
+    }
+}
+
+/// One node at one moment.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Reading {
+    pub(super) key: Key,
+    pub(super) name: Option<String>,
+    pub(super) list: Option<ListMembership>,
+    pub(super) url: Option<String>,
+    /// `None` if the super runs an older release, or has forgotten the node.
+    pub(super) state: Option<NodeState>,
+    pub(super) is_warned: bool,
+    /// Its lasting outage.
+    pub(super) outage: Option<OutageView>,
+    /// Whether people should learn of that outage.
+    pub(super) is_confirmed: bool,
+    /// See [`super::Summary::timed_reason`].
+    pub(super) timed_reason: Option<u16>,
+    /// If it has no outage: when the last one ended, ms since 1970.
+    pub(super) ended_ms: Option<u64>,
+    /// An upgrade or a new hook finds all nodes that left in the last weeks, which are no news to an operator.
+    pub(super) has_left_long_ago: bool,
+}
+
+impl Reading {
+    /// Reads a member from the state of a super.
+    pub fn of_member(node: &NodeId, member: &Member, cluster: &State) -> Self {
+        let now_ms = cluster.meta.settled_ms;
+        let outage = member.lasting_outage();
+        let is_old = outage.is_some_and(|outage| outage.duration_ms(now_ms) > LATELY_MS);
+        let reading = Self {
+            key: Key(*node),
+            name: name_of(cluster, node),
+            list: ListMembership::of(member),
+            url: url_of(member, cluster),
+            state: Some(NodeState::of(node, member, cluster.is_in_pool(member), cluster)),
+            is_warned: member.hot.standing == Standing::Warned,
+            outage: outage.map(|outage| OutageView::of(outage, now_ms)),
+            is_confirmed: member.confirmed_outage().is_some(),
+            timed_reason: match outage.map(|outage| &outage.cause) {
+                Some(OutageCause::FailedCheck { timed_reason, .. }) => *timed_reason,
+                _ => None,
+            },
+            ended_ms: member.profile.outages.as_ref().map(|outages| outages.ended_ms),
+            has_left_long_ago: is_old && !member.hot.queue_state.is_queued(),
+        };
+        let is_missing = member.hot.standing == Standing::Banned && member.is_missing_despite_ban(&cluster.meta);
+        reading.refined(Cause::of_member(node, member, None, cluster), is_missing)
+    }
+
+    /// Reads an answer of `GET /v1/nodes/{node}`.
+    pub fn of_detail(node: NodeId, detail: &NodeDetail) -> Self {
+        let view = &detail.node;
+        let reading = Self {
+            key: Key(node),
+            name: view.name.clone(),
+            list: view.list.clone(),
+            url: view.url.clone(),
+            state: view.state.state,
+            is_warned: view.standing.as_deref() == Some(Standing::Warned.name()),
+            outage: detail.outage.clone(),
+            is_confirmed: detail.outage_confirmed,
+            timed_reason: None,
+            ended_ms: view.state.state_since_ms,
+            // The owner has asked for this very node.
+            has_left_long_ago: false,
+        };
+        reading.refined(detail.cause.clone(), detail.ban.as_ref().is_some_and(|ban| ban.missing))
+    }
+
+    /// Leaves out the outages that are no failures, and takes the cure that fits the last round.
+    fn refined(mut self, last_cause: Option<Cause>, is_missing_despite_ban: bool) -> Self {
+        let Some(outage) = &mut self.outage else { return self };
+        if outage.maintenance || self.state == Some(NodeState::Maintenance) {
+            self.is_confirmed = false;
+        } else if outage.cause.kind == CauseKind::Banned.name() {
+            // A ban has its own notification. It is news only that the node does not serve afterwards.
+            self.is_confirmed &= is_missing_despite_ban || self.state == Some(NodeState::Down);
+            outage.cause = last_cause.unwrap_or_else(|| Cause::new(CauseKind::NoConnection, None));
+        } else if let Some(cause) = last_cause.filter(|cause| cause.kind == outage.cause.kind) {
+            outage.cause.cure = cause.cure;
+        }
+        self
+    }
+
+    pub(super) fn subject(&self, time_ms: u64) -> Subject<'_> {
+        Subject { node: self.key.0, name: self.name.as_deref(), time_ms }
+    }
+}

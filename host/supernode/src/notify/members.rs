@@ -1,0 +1,157 @@
+//! The notifications about members. They follow from the replicated state and its events, so all supers compute the same.
+
+use std::collections::BTreeSet;
+
+use api::events::{EventKind, WarningEvent};
+use api::kinds::OwnerEventKind;
+use api::notify::outages::{ReportedOutages, Round};
+use api::notify::reading::{Key, Reading};
+use api::notify::{Kind, Notification, Subject};
+use api::text::format_utc;
+use api::view::{Cause, MoveView, OwnerEvent, name_of, successor};
+use kernel::members::Member;
+use kernel::round::Presence;
+use kernel::{NodeId, Standing, State};
+use rest::bus::Event;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// What the leader has reported about members.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct ReportedMembers {
+    outages: ReportedOutages,
+    /// The members with an early warning that has not ended.
+    warnings: BTreeSet<Key>,
+    /// Whether the file may be out of date. Comparing it in each round would be slow during a large outage.
+    #[serde(skip)]
+    pub is_unsaved: bool,
+}
+
+impl ReportedMembers {
+    /// The notifications of the last settled round; empty if they were returned before.
+    pub fn after_round(&mut self, state: &State) -> Vec<Notification> {
+        let meta = &state.meta;
+        let round = Round { number: meta.settled.0, time_ms: meta.settled_ms, interval_ms: meta.settings.interval_ms };
+        let last = self.outages.last_round();
+        // A super that starts applies old rounds again. After a restore, old numbers return with new times.
+        if round.number <= last.number && round.time_ms <= last.time_ms {
+            return Vec::new();
+        }
+        let mut all = self.follow_keys(state);
+        all.extend(self.end_warnings(state));
+        let mut readings = Vec::new();
+        for (node, member) in state.members.iter() {
+            let has_outage = member.lasting_outage().is_some();
+            if self.outages.needs_reading(*node, has_outage, member.confirmed_outage().is_some()) {
+                readings.push(Reading::of_member(node, member, state));
+            }
+        }
+        all.extend(self.outages.update(&readings, round));
+        self.is_unsaved |= self.outages.has_changed() || !all.is_empty();
+        all
+    }
+
+    /// The notification about an event. `cause_of` returns what a member is failing at.
+    pub fn after_event(
+        &mut self,
+        event: &Event,
+        state: &State,
+        cause_of: impl Fn(&NodeId) -> Option<Cause>,
+    ) -> Option<Notification> {
+        let (node, notification) = match event.kind {
+            EventKind::Standing => {
+                let moved: MoveView = data(event)?;
+                let subject = subject(&moved.node, moved.name.as_deref(), event.time_ms)?;
+                let cause = moved.policy.and_then(|_| cause_of(&subject.node));
+                let standing = Standing::parse(&moved.to)?;
+                (subject.node, subject.standing(standing, moved.reason.as_deref(), moved.until_ms, cause.as_ref()))
+            }
+            EventKind::Warning => {
+                let WarningEvent { node, name, warning, .. } = data(event)?;
+                let subject = subject(&node, name.as_deref(), event.time_ms)?;
+                self.warnings.insert(Key(subject.node));
+                (subject.node, subject.failure_warning(&warning, cause_of(&subject.node).as_ref()))
+            }
+            EventKind::Owner => {
+                let event: OwnerEvent = data(event)?;
+                let subject = subject(&event.node, event.name.as_deref(), event.time_ms)?;
+                (subject.node, about_owner(&event, subject)?)
+            }
+            _ => return None,
+        };
+        self.is_unsaved = true;
+        Some(self.annotated(notification, &node, state))
+    }
+
+    fn annotated(&mut self, mut notification: Notification, node: &NodeId, state: &State) -> Notification {
+        if let Some(member) = state.members.get(node) {
+            self.outages.annotate(&mut notification, &Reading::of_member(node, member, state));
+        }
+        notification
+    }
+
+    /// Handles the keys that are no members any more, because they were replaced or forgotten.
+    fn follow_keys(&mut self, state: &State) -> Vec<Notification> {
+        let known = self.outages.nodes().chain(self.warnings.iter().map(|key| key.0));
+        let missing: BTreeSet<NodeId> = known.filter(|node| !state.members.contains_key(node)).collect();
+        let mut all = Vec::new();
+        for node in missing {
+            if let Some(new) = successor(&node, state) {
+                self.outages.replace_key(node, new);
+                if self.warnings.remove(&Key(node)) {
+                    self.warnings.insert(Key(new));
+                }
+            } else if let Some(gone) = self.outages.forget(node, state.meta.settled_ms) {
+                self.warnings.remove(&Key(node));
+                all.push(gone);
+            }
+        }
+        all
+    }
+
+    /// A warning ends when its member serves or has left. A ban is no all-clear.
+    fn end_warnings(&mut self, state: &State) -> Vec<Notification> {
+        let is_away = |node: &NodeId, member: &Member| {
+            let serves = member.hot.queue_state.is_queued() && member.hot.presence == Presence::Up;
+            !serves && state.may_return(node, member)
+        };
+        let lasts = |node: &NodeId| state.members.get(node).is_some_and(|member| is_away(node, member));
+        let ended: Vec<NodeId> = self.warnings.iter().map(|key| key.0).filter(|node| !lasts(node)).collect();
+        let mut all = Vec::new();
+        for node in ended {
+            self.warnings.remove(&Key(node));
+            let name = name_of(state, &node);
+            let subject = Subject { node, name: name.as_deref(), time_ms: state.meta.settled_ms };
+            all.push(self.annotated(subject.cleared(), &node, state));
+        }
+        all
+    }
+}
+
+fn data<T: DeserializeOwned>(event: &Event) -> Option<T> {
+    serde_json::from_str(&event.data).ok()
+}
+
+fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subject<'a>> {
+    Some(Subject { node: NodeId::parse(node).ok()?, name, time_ms })
+}
+
+fn about_owner(event: &OwnerEvent, subject: Subject<'_>) -> Option<Notification> {
+    let maintenance = |verb: &str, plural| {
+        let (start, end) = (format_utc(event.start_ms?), format_utc(event.end_ms?));
+        let window = format!("from {start} to {end}");
+        let notification = subject.notification(Kind::Maintenance, &format!("{verb} maintenance {window}"), None);
+        Some(notification.in_plural(plural, &window))
+    };
+    let reason = event.reason.as_deref();
+    match OwnerEventKind::parse(&event.what)? {
+        OwnerEventKind::Maintenance => maintenance("has declared", "have declared maintenance"),
+        OwnerEventKind::MaintenanceEnded => maintenance("has ended its", "have ended their maintenance"),
+        OwnerEventKind::Retired => Some(subject.retired(reason)),
+        OwnerEventKind::Objection => {
+            Some(subject.notification(Kind::Objection, "has an objection from its owner", reason))
+        }
+        OwnerEventKind::Accepted | OwnerEventKind::Rejected => Some(subject.answer(&event.what, reason)),
+        _ => None,
+    }
+}
