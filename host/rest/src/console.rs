@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = embed![
     "lib/api.js",
     "lib/event-stream.js",
     "lib/format.js",
+    "lib/labels.js",
     "lib/live.js",
     "lib/my-nodes.js",
     "lib/node-list.js",

@@ -41,7 +41,7 @@ fn run_as_owner(follower: &Site, arguments: &[&str]) {
     follower.run_ok(&[arguments, &["--config", "node.toml"]].concat());
 }
 
-/// One step leads from the link in a message to the advice, and two from the node's own page to the evidence.
+/// One step leads from the link in a message to the advice, and one from the node's own page to the evidence.
 fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, process: Process) -> Process {
     process.kill();
     wait_for_standing(&site.api, "f-1", "warned");
@@ -59,9 +59,8 @@ fn a_warning_leads_to_advice(tab: &mut Tab, site: &Site, follower: &Site, proces
     wait_for_standing(&site.api, "f-1", "good");
     tab.open(&follower.api, "");
     tab.see(".stat", "Stateup");
-    let link = tab.0.wait_for("document.querySelector('main a[href*=outages]').href").unwrap();
+    let link = tab.0.wait_for("document.querySelector('.outages a').href").unwrap();
     tab.0.open(link.as_str().unwrap()).unwrap();
-    tab.click("[data-label=From] a", "");
     tab.see("h2", "Latest outages");
     tab.see("#explanation", "Explanation of round");
     tab.wait_for("document.activeElement.id === 'explanation'");
@@ -274,7 +273,7 @@ fn status_page_shows_two_bans(tab: &mut Tab, api: &str) {
     tab.see("h2", "2 nodes are not up");
     tab.see(".outages [data-label=Nodes] a", "");
     tab.open(api, "activity");
-    tab.see(".u-legend", "Up2Down or absent2Doubtful0Maintenance0Unknown0");
+    tab.see(".u-legend", "Up2Down2Doubtful0Maintenance0Unknown0");
     tab.open(api, "nodes/f-3");
     tab.see(".days-text", "absent");
     tab.unfold("Embed a badge");

@@ -27,8 +27,6 @@ export const urlLink = (url, text = url) =>
   /^https?:\/\//.test(url) ? html`<a href=${url} rel="nofollow noreferrer" title=${url}>${text}</a>` : (url ?? NONE);
 /** The link to the project's site, if the operator has set one. */
 export const siteLink = (page) => page?.link && urlLink(page.link, page.link.replace(/^https?:\/\/|\/$/g, ""));
-/** A label's value can be a list with commas. */
-export const labelValues = (text = "") => text.split(",").map((value) => value.trim()).filter(Boolean);
 const keepFlag = (part, at) => (at % 2 ? html`<span class="nowrap">${part}</span>` : part);
 /** A key or command, which one click selects. No line ends inside a flag. */
 export const code = (text) => text &&

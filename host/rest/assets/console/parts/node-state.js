@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/preact.js";
 import { capitalize, time } from "../lib/format.js";
-import { stateWord } from "../lib/states.js";
+import { hasLeft, stateWord } from "../lib/states.js";
 import { Notice, Stat, badge } from "./basics.js";
 
 /** A table's cell for a change of standing: what failed, the cure if it is still needed, and the policy's reason. */
@@ -11,6 +11,9 @@ export const causeOf = ({ cause, reason }, needsCure) =>
 
 /** `subject` is the node's name. */
 export const stateTitle = (subject, { state, state_cause: cause }) => (cause ? `${subject} ${cause}` : `${subject}: ${stateWord(state)}`);
+
+/** The reason for a standing, unless the cause of the state has it already. */
+export const standingReason = (node) => node.standing !== "good" && !hasLeft(node) && !node.state_cause?.includes(node.reason) && node.reason;
 
 /** `notes` are further phrases, of which empty ones are left out. */
 export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {

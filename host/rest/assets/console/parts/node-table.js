@@ -20,6 +20,7 @@ const titled = (text, style) => (text ? html`<span class=${style} title=${text}>
 /** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
 function checkCell({ check, state_cause: cause }) {
   if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");
+  if (check?.outcome === "unknown") return titled(cause ?? check.text);
   return titled([check?.text ?? check?.outcome, cause].filter(Boolean).join("; "));
 }
 

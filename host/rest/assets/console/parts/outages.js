@@ -4,7 +4,6 @@ import { html } from "../vendor/preact.js";
 import { capitalize, count, duration, number, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Loaded, badge, empty, nodeLink } from "./basics.js";
-import { explainButton } from "./explanation.js";
 import { Table } from "./table.js";
 
 const kindBadge = ({ maintenance, doubtful }) => (maintenance ? badge("maintenance") : doubtful && badge("doubtful"));
@@ -22,15 +21,12 @@ export const outageColumns = (evidence) => ({
   Cause: (outage) => html`${capitalize(outage.cause.text)}${outage.never_served && " (never up before)"} ${kindBadge(outage)}`,
 });
 
-/** `outages` are from the node's explanation, which is read rarely. The node itself has the lasting outage's present length. */
-export function NodeOutages({ node, outages }) {
-  const rows = outages.map((outage) => (outage.round === node.outage?.round ? node.outage : outage));
-  const all = html`<a href="#/outages?node=${node.node}">All outages</a>`;
-  const columns = outageColumns(({ round }, text) => explainButton(round, text));
-  return html`<${Card} title="Latest outages" actions=${all}>
-    <div class="outages"><${Table} rows=${rows} columns=${columns} /></div>
+/** The outages of one node. `all` is the link to the older ones. */
+export const LatestOutages = ({ outages, evidence, all }) =>
+  outages.length > 0 &&
+  html`<${Card} title="Latest outages" actions=${all}>
+    <div class="outages"><${Table} rows=${outages} columns=${outageColumns(evidence)} /></div>
   <//>`;
-}
 
 function groupNodes({ nodes, outages, from_ms: fromMs, until_ms: untilMs }) {
   if (nodes <= 2) return outages.map((outage, at) => [at > 0 && " and ", nodeLink(outage)]);

@@ -1,7 +1,7 @@
 // Rounds, points and bans, and what waits for an operator.
 
 import { html } from "../vendor/preact.js";
-import { count, duration } from "../lib/format.js";
+import { capitalize, count, duration } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { Attention } from "../parts/attention.js";
@@ -13,18 +13,13 @@ import { Figures, Health } from "../parts/health.js";
 const BUCKETS = 120;
 /** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
 const STEPS = [1, 3, 18, 72];
-const conditionLine = (label, color, ...names) => ({
-  label,
-  color,
-  value: ({ conditions, rounds }) => names.reduce((sum, name) => sum + conditions[name], 0) / rounds,
-});
+const stateLine = (state, color) => ({ label: capitalize(state), color, value: ({ nodes, rounds }) => nodes[state] / rounds });
 const PRESENCE = [
-  conditionLine("Up", "good", "up"),
-  // A ban or a goodbye takes a node out of the queue. Without those nodes, that would look like a recovery.
-  conditionLine("Down or absent", "bad", "down", "out"),
-  conditionLine("Doubtful", "doubt", "doubtful"),
-  conditionLine("Maintenance", "info", "maintenance"),
-  conditionLine("Unknown", "muted", "unobserved"),
+  stateLine("up", "good"),
+  stateLine("down", "bad"),
+  stateLine("doubtful", "doubt"),
+  stateLine("maintenance", "info"),
+  stateLine("unknown", "muted"),
 ];
 
 /** Leaves out the buckets from before a long pause of the supers, which would squeeze the others into a corner. */

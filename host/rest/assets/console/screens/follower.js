@@ -5,11 +5,12 @@ import { request } from "../lib/api.js";
 import { readEvents } from "../lib/event-stream.js";
 import { capitalize, duration, nodeName, number, policyName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { hasLeft } from "../lib/states.js";
+import { hasLeft, notableStanding } from "../lib/states.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, toneOf, withCode } from "../parts/basics.js";
 import { Chart } from "../parts/chart.js";
 import { CheckTable, checkNotice } from "../parts/checks.js";
-import { StateStat, maintenanceNotice, stateTitle } from "../parts/node-state.js";
+import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
+import { LatestOutages } from "../parts/outages.js";
 import { storageNotice } from "../parts/record-list.js";
 import { Strip } from "../parts/strip.js";
 
@@ -43,7 +44,8 @@ const superLink = ({ super_url: url }, screen, text) =>
 async function readRounds(path) {
   const reported = [];
   for await (const { data } of readEvents(await request(path))) if (data.round) reported.push(data);
-  const byRound = new Map(reported.map((event) => [event.round, { ...event, state: event.state ?? "unknown" }]));
+  // Supers of older releases send no state.
+  const byRound = new Map(reported.map((event) => [event.round, { ...event, state: event.state ?? event.presence ?? "unknown" }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
   return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round, state: "unknown" });
@@ -64,16 +66,18 @@ function Problems({ status }) {
   const isUnhealthy = status.health?.ok === false;
   const [standingTitle, usualAdvice = ""] = (!hasLeft(status) && STANDING_TEXTS[standing]) || [];
   const advice = isUnhealthy || status.checks?.outcome === "failed" ? "Repair your service, and keep the node running." : usualAdvice;
-  const [tone, title] = state && state !== "up" ? [toneOf(state), stateTitle("Your node", status)] : [toneOf(standing), standingTitle];
-  const back = status.earliest_return ? ` It can return at about ${time(status.earliest_return)}.` : "";
   const isConnected = status.connected_to.length > 0;
+  // A missing connection has its own notice, with the error.
+  const showsState = state && state !== "up" && (isConnected || state !== "unknown");
+  const [tone, title] = showsState ? [toneOf(state), stateTitle("Your node", status)] : [toneOf(standing), standingTitle];
+  const back = status.earliest_return ? ` It can return at about ${time(status.earliest_return)}.` : "";
   const notices = [
     isUnhealthy &&
       html`<${Notice} tone="bad" title="Your node answers no pings, because its health command does not pass"
       quote=${status.health.why} hint=${"The node answers again as soon as `follower.health_command` succeeds."} />`,
     checkNotice(status, "Your service"),
     title &&
-      html`<${Notice} tone=${tone} title=${title} quote=${standingTitle && status.reason} hint=${advice + back}>
+      html`<${Notice} tone=${tone} title=${title} quote=${standingReason(status)} hint=${advice + back}>
       ${superLink(status, `nodes/${status.node}`, "Show why, and what to do")}
     <//>`,
     refused &&
@@ -92,6 +96,9 @@ function Problems({ status }) {
     storageNotice(status),
   ].filter(Boolean);
   if (notices.length > 0) return notices;
+  if (standing && !state) {
+    return html`<${Notice} tone="info" title="Your node is connected" hint="Its super runs an older release, which reports no state." />`;
+  }
   return state
     ? html`<${Notice} tone="good" title="Your node is doing well" />`
     : html`<${Notice} tone="info" title="Your node is connected, and waits for its first round" />`;
@@ -126,20 +133,20 @@ export default function Follower({ status }) {
     Version: status.version,
     "Running for": duration(status.uptime_ms),
   };
-  const standing = !hasLeft(status) && !["good", status.state].includes(status.standing) && status.standing;
+  const evidence = ({ round }, text) => superLink(status, `nodes/${status.node}?round=${round}`, text) ?? text;
   const links = [
     superLink(status, `nodes/${status.node}`, "Its page on the super"),
-    superLink(status, `outages?node=${status.node}`, "Its outages"),
     superLink(status, `my-nodes?keys=${status.node}`, "Earnings by day and month"),
   ];
   return html`<${Page} title=${nodeName(status)} about=${code(status.node)} actions=${links}>
     <${Problems} status=${status} />
     ${maintenanceNotice(status.maintenance)}
     <div class="stats">
-      <${StateStat} node=${status} notes=${[standing, status.round > 0 && `after round ${status.round}`]} />
+      <${StateStat} node=${status} notes=${[notableStanding(status), status.round > 0 && `after round ${status.round}`]} />
       <${Stat} label="Balance today" value=${number(status.earned)} note="points" />
       <${Stat} label="Wallet" value=${number(status.wallet)} note="points" />
     </div>
+    <${LatestOutages} outages=${status.outages ?? []} evidence=${evidence} all=${superLink(status, `outages?node=${status.node}`, "All outages")} />
     <${Card} title="Latest rounds">
       <${Loaded} from=${rounds}>${() => html`<${Strip} rounds=${all} />`}<//>
       <p class="muted">Rounds without a connection are unknown here. The console of a super shows how they counted.</p>

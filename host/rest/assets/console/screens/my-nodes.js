@@ -7,7 +7,7 @@ import { MAX_KEYS } from "../lib/node-list.js";
 import { PERIODS, ZONES, readPeriod } from "../lib/periods.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
-import { hasLeft } from "../lib/states.js";
+import { hasLeft, notableStanding } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
 import { Card, Loaded, Notice, Page, Select, Stat, badge, code, nodeLink, withCode } from "../parts/basics.js";
 import { BarChart } from "../parts/chart.js";
@@ -54,7 +54,7 @@ function NodeTable({ earnings, states, onRemove }) {
   const columns = {
     Node: (row) => (row.earned === null ? nodeName(row) : nodeLink(row)),
     State: (row) => badge(row.former ? "no longer owned" : row.earned === null ? "removed" : state(row)?.state),
-    Standing: (row) => badge(state(row) && !hasLeft(state(row)) && state(row).standing),
+    ...([...states.values()].some(notableStanding) && { Standing: (row) => badge(state(row) && notableStanding(state(row))) }),
     ...(earnings.nodes.length <= MAX_SHARES && {
       [UPTIME]: (row) => (state(row) ? html`<${Uptime} node=${row.node} />` : NONE),
     }),

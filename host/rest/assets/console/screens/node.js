@@ -3,26 +3,26 @@
 import { html, useEffect } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
 import { capitalize, count, nodeName, number, percent, short, time } from "../lib/format.js";
+import { labelValues } from "../lib/labels.js";
 import { addToMyNodes, canAddToMyNodes, isInMyNodes, myNodes } from "../lib/my-nodes.js";
 import { useResource } from "../lib/resource.js";
-import { hasLeft } from "../lib/states.js";
+import { hasLeft, notableStanding } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
 import { readmit } from "../parts/access-actions.js";
-import { Card, Loaded, Notice, Page, Stat, code, labelLink, labelValues, listLink, toneOf, urlLink } from "../parts/basics.js";
+import { Card, Loaded, Notice, Page, Stat, code, labelLink, listLink, toneOf, urlLink } from "../parts/basics.js";
 import { checkNotice } from "../parts/checks.js";
 import { NodeDays, nodeDays, useDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
-import { Advice, useExplanation } from "../parts/explanation.js";
+import { Advice, explainButton, useExplanation } from "../parts/explanation.js";
 import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
-import { StateStat, maintenanceNotice, stateTitle } from "../parts/node-state.js";
-import { NodeOutages } from "../parts/outages.js";
+import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
+import { LatestOutages } from "../parts/outages.js";
 
 /** The causes of advice on how to get paid. */
 const PAY_ADVICE = ["payout_address", "unclaimed", "verify"];
 const STATE_HINTS = {
   doubtful: "The supers may be the cause, so this is doubtful, and gives no strike.",
-  maintenance: "Its owner has declared maintenance.",
   expelled: "Its earned points can still be claimed. An admin can take the expulsion back.",
   dropped: "It is not checked. If it returns to the list, it keeps its history.",
 };
@@ -42,11 +42,11 @@ function KeyNotices({ node, replaced }) {
     }`;
 }
 
-function Notices({ node, expulsion }) {
+function Notices({ node }) {
   const { state, standing } = node;
   const title = stateTitle(nodeName(node), node);
   if (hasLeft(node)) {
-    return html`<${Notice} tone=${toneOf(state)} title=${title} quote=${expulsion ?? node.retirement?.reason} hint=${STATE_HINTS[state]} />`;
+    return html`<${Notice} tone=${toneOf(state)} title=${title} hint=${STATE_HINTS[state]} />`;
   }
   const back = node.ban?.over
     ? `The ban is over. The node returns on probation${node.list ? "" : " when it connects"}.`
@@ -58,7 +58,7 @@ function Notices({ node, expulsion }) {
     node.probation_left ? `${count(node.probation_left, "round")} of probation left.` : back,
     warning && `${warning}.`,
   ];
-  const details = { quote: standing !== "good" && node.reason, hint: hints.filter(Boolean).join(" ") };
+  const details = { quote: standingReason(node), hint: hints.filter(Boolean).join(" ") };
   function mainNotice() {
     if (state !== "up") return html`<${Notice} tone=${toneOf(state)} title=${title} ...${details} />`;
     if (standing !== "good") return html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} ...${details} />`;
@@ -70,7 +70,7 @@ function Notices({ node, expulsion }) {
 function standingNotes(node) {
   if (hasLeft(node)) return [];
   if (node.ban?.over) return ["its ban has ended"];
-  return [!["good", node.state].includes(node.standing) && node.standing, node.strikes > 0 && count(node.strikes, "strike")];
+  return [notableStanding(node), node.strikes > 0 && count(node.strikes, "strike")];
 }
 
 const Uptime = ({ days: { days, total } = {} }) =>
@@ -87,12 +87,14 @@ function Member({ node, round, status }) {
   const explanation = useExplanation(node, round);
   const { advice = [], outages = [], now } = explanation.data ?? {};
   const needsAction = node.state !== "up" || node.standing !== "good";
+  // The explanation is read rarely, so the length of a lasting outage comes from the node.
+  const freshOutages = outages.map((outage) => (outage.round === node.outage?.round ? node.outage : outage));
   const hasPoints = Boolean(node.earned || node.paid_out || node.wallet);
   // The changes of standing lead to earlier rounds, and pay can wait until the node works.
   const isShown = (step) => !step.round && !(needsAction && PAY_ADVICE.includes(step.cause));
   const adviceCard = html`<${Advice} advice=${advice.filter(isShown)} />`;
   return html`
-    <${Notices} node=${node} expulsion=${now?.expelled?.reason} />
+    <${Notices} node=${node} />
     ${needsAction && adviceCard}
     <div class="stats">
       <${StateStat} node=${node} notes=${standingNotes(node)} />
@@ -100,7 +102,8 @@ function Member({ node, round, status }) {
       ${(hasPoints || (now?.pays && hasAccount(node))) && html`<${Pay} node=${node} />`}
     </div>
     <${NodeDays} days=${days} />
-    ${outages.length > 0 && html`<${NodeOutages} node=${node} outages=${outages} />`}
+    <${LatestOutages} outages=${freshOutages} evidence=${({ round }, text) => explainButton(round, text)}
+      all=${html`<a href="#/outages?node=${node.node}">All outages</a>`} />
     ${!needsAction && adviceCard}
     <${Folds} node=${node} round=${round} explanation=${explanation} status=${status} />`;
 }

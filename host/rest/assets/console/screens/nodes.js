@@ -2,13 +2,14 @@
 
 import { html, useMemo } from "../vendor/preact.js";
 import { compareTexts, count, number, splitList, time } from "../lib/format.js";
+import { labelValues } from "../lib/labels.js";
 import { reload } from "../lib/live.js";
 import { MAX_NODES, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
 import { isOwnOnly, session } from "../lib/session.js";
 import { STATES, hasLeft, stateWord } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
-import { Failure, Loaded, Notice, Page, STANDINGS, Search, Select, code, empty, labelValues } from "../parts/basics.js";
+import { Failure, Loaded, Notice, Page, STANDINGS, Search, Select, code, empty } from "../parts/basics.js";
 import { NodeTable, columnsOf, sortNodes } from "../parts/node-table.js";
 import { PoolFiles, PoolNotice, usePool } from "../parts/pool.js";
 

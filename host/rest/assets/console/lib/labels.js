@@ -1,0 +1,17 @@
+// The items of a label's value, which can be a list with commas.
+
+// The twin of `kernel/src/members/labels/items.rs`: the comma in "Korea, Republic of" separates nothing.
+const NAME_ENDING = /(^| )(of|the|rep\.)$/i;
+const NAME_WITH_COMMA =
+  /(^| )(bonaire,sa?int eustatius and saba|congo,(democratic )?republic|helena,ascension and tristan da cunha|korea,(north|republic|south)|micronesia,fed\. sts\.|palestinian territory,occupied|sar,china|taiwan,(province|republic) of china|venezuela,rb|virgin islands,(british|u\.s\.))$/i;
+const isOneName = (first, second) => first.length > 3 && (NAME_ENDING.test(second) || NAME_WITH_COMMA.test(`${first},${second}`));
+
+export function labelValues(text = "") {
+  const parts = text.split(",");
+  const values = [];
+  while (parts.length) {
+    const first = parts.shift();
+    values.push(parts.length && isOneName(first.trim(), parts[0].trim()) ? `${first},${parts.shift()}` : first);
+  }
+  return values.map((value) => value.trim()).filter(Boolean);
+}
