@@ -5,6 +5,7 @@
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the data of events.
 //! - [`notify`] has the notifications that hooks receive.
+//! - [`pool`] has the URLs of services, and the mirror list.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
 //! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
@@ -24,6 +25,7 @@ pub mod kinds;
 pub mod notify;
 pub mod payload;
 pub mod period;
+pub mod pool;
 pub mod problem;
 pub mod request;
 pub mod text;

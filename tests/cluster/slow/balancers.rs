@@ -144,7 +144,7 @@ fn no_trouble_of_the_supers_leaves_an_empty_or_silently_old_list() {
             (balancers.each_ref().map(|balancer| balancer.serves(mirrors, is_old)) == [true; 2]).then_some(())
         });
     };
-    // Only members of class 0 are listed.
+    // Only members of class 0 are in the files.
     let set_class = |site: &Site, name, class| {
         until("a change of class", || {
             balancers.iter().for_each(|balancer| _ = balancer.serves(&[], false));

@@ -269,9 +269,9 @@ pub enum OldReason {
     NoLeader,
     /// This super has settled no round for too long. Another super may have a current list.
     NoRounds,
-    /// Services are listed although they fail, because they do so together. Others may still pass.
+    /// Services are in the pool although they fail, because they do so together. Others may still pass.
     AllFailed,
-    /// Services are listed that have had no result for a while, or since an outage of the supers.
+    /// Services in the pool have had no result for a while, or since an outage of the supers.
     Unchecked,
     /// The list comes from a backup, and has not been current since the restore.
     Restored,
@@ -288,9 +288,9 @@ impl OldReason {
         match self {
             Self::NoLeader => "the super has no leader",
             Self::NoRounds => "the super settles no rounds",
-            Self::AllFailed => "listed services fail together, as mirrors do when their origin stops",
-            Self::Unchecked => "the supers have no current result for listed services",
-            Self::Restored => "the cluster was restored from a backup, and listed services have not passed since",
+            Self::AllFailed => "services in the pool fail together, as mirrors do when their origin stops",
+            Self::Unchecked => "the supers have no current result for services in the pool",
+            Self::Restored => "the cluster was restored from a backup, and services in the pool have not passed since",
         }
     }
 }
@@ -341,6 +341,10 @@ pub struct PoolView {
     pub trusted_round: Option<u64>,
     /// How the active check reaches services without a scheme of their own: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
     pub transport: Option<Cow<'static, str>>,
+    /// The other members of the selected class, labels and list that have a service, unless an operator has removed
+    /// them or they have retired. A client that keeps an earlier list must drop each member that is neither here nor in
+    /// `entries`. Null from supers of earlier releases.
+    pub candidates: Option<Vec<PoolCandidate>>,
     /// The endpoints, ordered by the members' public keys.
     pub entries: Vec<PoolEntryView>,
 }
@@ -370,7 +374,7 @@ pub struct PoolEntryView {
     pub path: Option<String>,
     /// The name that checks send in the header `Host` and in TLS; null if they send only the address.
     pub server_name: Option<String>,
-    /// Whether it is listed without a current pass, because no service does better or it could not be checked.
+    /// Whether it is in the pool without a current pass, because no service does better or it could not be checked.
     #[serde(default)]
     #[schema(required = true)]
     pub old: bool,
@@ -378,6 +382,28 @@ pub struct PoolEntryView {
     #[serde(default)]
     #[schema(required = true)]
     pub labels: BTreeMap<String, String>,
+    /// Who set the endpoint, and when.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub origin: EndpointOrigin,
+}
+
+/// A member that is not among the entries of the pool, but can return without an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PoolCandidate {
+    /// The member's public key.
+    pub node: String,
+    /// Who set its endpoint, and when.
+    pub origin: EndpointOrigin,
+}
+
+/// Who set a member's endpoint, and when. It shows a change of the endpoint without revealing the address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EndpointOrigin {
+    /// Whether the endpoint comes from an operator or a list. Otherwise the follower declares it.
+    pub approved: bool,
+    /// The last settled round when the endpoint last changed.
+    pub round: u64,
 }
 
 /// A version of IP.
@@ -391,6 +417,14 @@ pub enum AddressFamily {
 }
 
 impl AddressFamily {
+    /// The name in JSON and in queries.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ipv4 => "ipv4",
+            Self::Ipv6 => "ipv6",
+        }
+    }
+
     /// Whether the address is of this family.
     pub const fn has(self, address: IpAddr) -> bool {
         address.is_ipv4() == matches!(self, Self::Ipv4)

@@ -5,10 +5,9 @@ mod format;
 mod haproxy;
 mod layout;
 mod names;
-mod order;
 mod publisher;
+mod removal;
 mod selection;
-mod server;
 mod source;
 mod watch;
 
@@ -17,7 +16,7 @@ use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, pluralize, short, time};
-use selection::Selection;
+use selection::{Selection, with_upgrade_hint};
 
 const OFF: &str = "checks are off";
 const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
@@ -26,13 +25,15 @@ const STALE_HINT: &str = "`pingward status` shows why";
 
 /// Show the nodes that may get traffic; feed a load balancer
 ///
-/// The pool has the nodes whose service passes its checks.
+/// The pool has the nodes whose service passes its checks. Each super serves it as a mirror list at
+/// /v1/pool?format=urls.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   pingward pool
   pingward pool --label country=DE
+  pingward pool --list security --family ipv4
   pingward pool --class 2 --output json
   pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- nginx -s reload"
 )]
@@ -55,7 +56,7 @@ impl Pool {
         if let Some(Command::Watch(watch)) = self.command {
             return watch.run().await;
         }
-        let answer = self.source.api()?.get(&self.selection.route()).await?;
+        let answer = self.source.api()?.get(&self.selection.route()).await.map_err(with_upgrade_hint)?;
         self.source.output().show(&answer, |pool| pool_text(pool, &self.selection))
     }
 }

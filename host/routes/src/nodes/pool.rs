@@ -1,20 +1,17 @@
 //! The pool of checked endpoints, for load balancers and service discovery.
 
+mod members;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use api::pool::{Order, Server, URL, active_transport, check_transport, mirror_list};
 use api::problem::Problem;
-use api::view::{AddressFamily, OldPoolView, OldReason, PoolEntryView, PoolState, PoolView, non_empty, nonzero_round};
+use api::view::{AddressFamily, OldPoolView, OldReason, PoolEntryView, PoolState, PoolView, nonzero_round};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::pool::PoolEntry;
-use kernel::checks::service::{Endpoint, Host};
-use kernel::members::labels::LabelFilter;
-use kernel::policies::decide::Slot;
 use kernel::{Digest, LogIndex, NodeId, RoundId};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use rest::input::{POOL_HEADER, QueryParams, ReadLevel};
@@ -23,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use supernode::SuperPart;
 use utoipa::{IntoParams, ToSchema};
 
+use self::members::{Filter, Members};
 use crate::App;
 use crate::conditions::Tagged;
 use crate::nodes::labels::LabelFilters;
@@ -32,8 +30,8 @@ use crate::response::{ReadResponse, Rendered};
 const STALE_ROUNDS: u64 = 3;
 /// Time for a change of leader, which can take longer than several short rounds.
 const ELECTION_MS: u64 = 5_000;
-/// Limits of the stored listings with a filter, of which clients can ask for any number. One for each country fits.
-const FILTERED_LISTINGS: usize = 1_024;
+/// Limits of the stored responses with a filter, of which clients can ask for any number. One for each country fits.
+const FILTERED_RESPONSES: usize = 1_024;
 const FILTERED_BYTES: usize = 32 << 20;
 
 /// The pool of the latest state that anybody asked about. Clones share it.
@@ -47,14 +45,13 @@ impl PoolCache {
         if cached.0 == state.meta.applied {
             return Arc::clone(&cached.1);
         }
-        let check = check_transport(state);
-        let rows: Vec<Row> = state.pool().into_iter().map(|entry| Row::new(entry, check)).collect();
+        let members = Members::of(state);
         let old = OldPoolView::of(state);
-        // Most commands do not change the pool, and then its listings stay valid.
-        let snapshot = if rows == cached.1.rows && old == cached.1.old {
+        // Most commands do not change the pool, and then its responses stay valid.
+        let snapshot = if members == cached.1.members && old == cached.1.old {
             Arc::clone(&cached.1)
         } else {
-            Arc::new(PoolSnapshot { rows, old, listings: Mutex::default() })
+            Arc::new(PoolSnapshot { members, old, responses: Mutex::default() })
         };
         *RwLockUpgradableReadGuard::upgrade(cached) = (state.meta.applied, Arc::clone(&snapshot));
         snapshot
@@ -70,90 +67,29 @@ impl PoolCache {
 /// A copy of the pool.
 #[derive(Debug, Default)]
 pub struct PoolSnapshot {
-    /// In order of key.
-    rows: Vec<Row>,
+    members: Members,
     /// Set if the pool is old on all supers.
     old: Option<OldPoolView>,
-    /// The listings that clients have asked for in the latest round.
-    listings: Mutex<BTreeMap<Selection, Arc<Listing>>>,
+    /// The responses that clients have asked for in the latest round.
+    responses: Mutex<BTreeMap<Selection, Arc<Response>>>,
 }
 
 /// A format, and the conditions that all entries must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Selection {
     format: PoolFormat,
-    class: Option<u32>,
-    family: Option<AddressFamily>,
-    labels: LabelFilters,
+    filter: Filter,
 }
 
 impl Selection {
-    const fn is_filtered(&self) -> bool {
-        self.class.is_some() || self.family.is_some() || !self.labels.0.is_empty()
-    }
-
-    fn has(&self, row: &Row) -> bool {
-        let has_label = |filter: &LabelFilter| {
-            row.labels.iter().any(|(key, value)| *key == filter.key && filter.matches_value(value))
-        };
-        self.class.is_none_or(|class| class == row.class)
-            && self.family.is_none_or(|family| row.ip.is_some_and(|ip| family.has(ip)))
-            && self.labels.0.iter().all(has_label)
-    }
-}
-
-#[derive(Debug, PartialEq, Eq)]
-struct Row {
-    node: NodeId,
-    name: String,
-    class: u32,
-    scheme: Option<Transport>,
-    endpoint: Endpoint,
-    ip: Option<IpAddr>,
-    is_old: bool,
-    labels: Vec<(String, String)>,
-}
-
-impl Row {
-    /// `check` is the transport of the active check.
-    fn new(PoolEntry { node, member, endpoint, address, is_old }: PoolEntry<'_>, check: Option<Transport>) -> Self {
-        Self {
-            node: *node,
-            name: member.profile.name.clone(),
-            class: member.profile.class,
-            scheme: check.map(|check| endpoint.transport(check)),
-            endpoint,
-            ip: address.map(Into::into),
-            is_old,
-            labels: member.labels().into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
-        }
-    }
-
-    fn view(&self) -> PoolEntryView {
-        let endpoint = &self.endpoint;
-        PoolEntryView {
-            node: self.node.to_string(),
-            name: non_empty(&self.name),
-            class: self.class,
-            scheme: self.scheme.map(|scheme| scheme.name().into()),
-            address: endpoint.address(),
-            host: match &endpoint.host {
-                Host::Ip(ip) => IpAddr::from(*ip).to_string(),
-                Host::Name(name) => name.clone(),
-            },
-            ip: self.ip.map(|ip| ip.to_string()),
-            port: endpoint.service.port,
-            path: non_empty(&endpoint.service.path),
-            server_name: endpoint.server_name().map(Into::into),
-            old: self.is_old,
-            labels: self.labels.iter().cloned().collect(),
-        }
+    fn is_filtered(&self) -> bool {
+        self.filter != Filter::default()
     }
 }
 
 /// A response that is ready to be sent.
 #[derive(Debug)]
-struct Listing {
+struct Response {
     /// The fields besides the entries.
     head: PoolView,
     tag: Tag,
@@ -162,43 +98,45 @@ struct Listing {
 
 impl PoolSnapshot {
     pub const fn len(&self) -> usize {
-        self.rows.len()
+        self.members.pool_size()
     }
 
     pub const fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.len() == 0
     }
 
     pub fn contains(&self, node: &NodeId) -> bool {
-        self.rows.binary_search_by_key(&node, |row| &row.node).is_ok()
+        self.members.is_in_pool(node)
     }
 
-    fn stored_listing(&self, selection: &Selection, head: &PoolView) -> Option<Arc<Listing>> {
-        self.listings.lock().get(selection).filter(|listing| listing.head == *head).cloned()
+    fn stored_response(&self, selection: &Selection, head: &PoolView) -> Option<Arc<Response>> {
+        self.responses.lock().get(selection).filter(|response| response.head == *head).cloned()
     }
 
-    /// Renders and stores a listing. This takes long, so the state must not be locked.
-    fn render_listing(&self, selection: Selection, head: PoolView) -> Arc<Listing> {
-        let entries: Vec<_> = self.rows.iter().filter(|row| selection.has(row)).map(Row::view).collect();
+    /// Renders and stores a response. This takes long, so the state must not be locked.
+    fn render_response(&self, selection: Selection, head: PoolView) -> Arc<Response> {
+        let (entries, candidates) = self.members.select(&selection.filter);
         // Filters that match nothing would only take the place of useful ones.
-        let is_useful = !selection.is_filtered() || !entries.is_empty();
-        let entries_digest = (!entries.is_empty()).then(|| digest(&entries).to_string());
-        let tag = digest(&(selection.format, head.state, &head.old, &head.transport, entries_digest)).into();
-        let body = render(selection.format, PoolView { entries, ..head.clone() });
-        let listing = Arc::new(Listing { head, tag, body });
+        let is_useful = !selection.is_filtered() || !entries.is_empty() || !candidates.is_empty();
+        // JSON also has the round, which the tag must not cover.
+        let of_json = (selection.format == PoolFormat::Json).then(|| digest(&(&entries, &candidates)));
+        let body = render(selection.format, PoolView { entries, candidates: Some(candidates), ..head.clone() });
+        let content = of_json.unwrap_or_else(|| Digest::of(&body.bytes));
+        let tag = digest(&(selection.format, head.state, &head.old, &head.transport, content.to_string())).into();
+        let response = Arc::new(Response { head, tag, body });
         if is_useful {
-            self.store(selection, &listing);
+            self.store(selection, &response);
         }
-        listing
+        response
     }
 
-    fn store(&self, selection: Selection, listing: &Arc<Listing>) {
-        let mut listings = self.listings.lock();
-        listings.retain(|_, stored| stored.head == listing.head);
-        let filtered = listings.iter().filter(|(selection, _)| selection.is_filtered());
+    fn store(&self, selection: Selection, response: &Arc<Response>) {
+        let mut responses = self.responses.lock();
+        responses.retain(|_, stored| stored.head == response.head);
+        let filtered = responses.iter().filter(|(selection, _)| selection.is_filtered());
         let bytes: usize = filtered.map(|(_, stored)| stored.body.bytes.len()).sum();
-        if !selection.is_filtered() || (listings.len() < FILTERED_LISTINGS && bytes < FILTERED_BYTES) {
-            listings.insert(selection, Arc::clone(listing));
+        if !selection.is_filtered() || (responses.len() < FILTERED_RESPONSES && bytes < FILTERED_BYTES) {
+            responses.insert(selection, Arc::clone(response));
         }
     }
 }
@@ -215,6 +153,7 @@ pub enum PoolFormat {
     Json,
     HttpSd,
     Lines,
+    Urls,
 }
 
 /// Parameters of the pool.
@@ -227,12 +166,14 @@ pub struct PoolQuery {
     /// Only members with this label, as `KEY=VALUE`. Join several with `;`, and a member must have all.
     #[param(value_type = Option<String>)]
     pub label: Option<LabelFilters>,
+    /// Only members of the list with this name.
+    pub list: Option<String>,
     /// Only members that passed at an address of this family.
     #[param(inline)]
     pub family: Option<AddressFamily>,
     /// `json` is the default. `http_sd` is an array for the HTTP service discovery of Prometheus, with the labels
     /// `__meta_pingward_node`, `_name`, `_class`, `_scheme`, `_ip`, `_path`, `_server_name` and `_label_KEY`.
-    /// `lines` has one `host:port` per line.
+    /// `lines` has one `host:port` per line. `urls` is a mirror list with one URL per line, whose order changes daily.
     #[param(inline)]
     pub format: Option<PoolFormat>,
     /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
@@ -278,7 +219,7 @@ pub enum PoolAnswer {
 
 /// Returns the checked endpoints that may get traffic, all in one response.
 ///
-/// The `ETag` covers the entries, `state`, `old` and `transport`, but not the round. In every format, the header
+/// The `ETag` covers the members, `state`, `old` and `transport`, but not the round. In every format, the header
 /// `Pingward-Pool` has the `state`. A super that is cut off answers `no_leader`, or with `read=local` a `stale` list.
 #[utoipa::path(get, path = "/v1/pool", tag = "read",
     params(PoolQuery, ("If-None-Match" = Option<String>, Header, description = "Tag of an earlier read; gives 304 if nothing changed since")),
@@ -290,16 +231,16 @@ pub async fn pool(
     QueryParams(query): QueryParams<PoolQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     let labels = query.label.unwrap_or_default();
-    let selection =
-        Selection { format: query.format.unwrap_or_default(), class: query.class, family: query.family, labels };
+    let filter = Filter { class: query.class, family: query.family, labels, list: query.list };
+    let selection = Selection { format: query.format.unwrap_or_default(), filter };
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let (has_leader, now_ms) = leader_and_time(&app.part);
     let stored = app.part.group.try_read(|state| {
         let snapshot = app.caches.pool.stored(state)?;
         let head = without_entries(state, &snapshot, has_leader, now_ms);
-        Some((state.meta.applied, snapshot.stored_listing(&selection, &head)?))
+        Some((state.meta.applied, snapshot.stored_response(&selection, &head)?))
     });
-    let (applied, listing) = match stored.ok().flatten() {
+    let (applied, response) = match stored.ok().flatten() {
         Some(stored) => stored,
         None => {
             let (part, pool) = (Arc::clone(&app.part), app.caches.pool.clone());
@@ -309,14 +250,14 @@ pub async fn pool(
                     let head = without_entries(state, &snapshot, has_leader, now_ms);
                     (state.meta.applied, snapshot, head)
                 });
-                let stored = snapshot.stored_listing(&selection, &head);
-                (applied, stored.unwrap_or_else(|| snapshot.render_listing(selection, head)))
+                let stored = snapshot.stored_response(&selection, &head);
+                (applied, stored.unwrap_or_else(|| snapshot.render_response(selection, head)))
             };
             app.capacity.lists.run(app.capacity_timeout(), work).await?
         }
     };
-    let read = ReadResponse { freshness, applied, body: (listing.tag.clone(), listing.body.clone()) };
-    Ok(([(POOL_HEADER, listing.head.state.name())], Tagged::cacheable(read, &known)))
+    let read = ReadResponse { freshness, applied, body: (response.tag.clone(), response.body.clone()) };
+    Ok(([(POOL_HEADER, response.head.state.name())], Tagged::cacheable(read, &known)))
 }
 
 /// Whether this super has a leader, and the cluster's time in ms since 1970.
@@ -330,10 +271,6 @@ pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Opt
     let stale_ms = state.round_end_ms(state.meta.settled.plus(STALE_ROUNDS)).saturating_add(ELECTION_MS);
     let is_late = state.meta.settled > RoundId(0) && now_ms > stale_ms;
     if has_leader { is_late.then_some(OldReason::NoRounds) } else { Some(OldReason::NoLeader) }
-}
-
-fn check_transport(state: &Cluster) -> Option<Transport> {
-    state.active(Slot::Check).and_then(|(_, row)| row.description.transport)
 }
 
 fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
@@ -355,7 +292,8 @@ fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_m
         round: meta.settled.0,
         settled_ms,
         trusted_round: nonzero_round(meta.trusted),
-        transport: check_transport(state).map(|transport| transport.name().into()),
+        transport: active_transport(state).map(|transport| transport.name().into()),
+        candidates: None,
         entries: Vec::new(),
     }
 }
@@ -371,7 +309,20 @@ fn render(format: PoolFormat, view: PoolView) -> Rendered {
             let addresses = entries.map(|entry| entry.address.as_str()).filter(|address| seen.insert(*address));
             Rendered::text(addresses.flat_map(|address| [address, "\n"]).collect())
         }
+        PoolFormat::Urls => Rendered::text(urls(&view)),
     }
+}
+
+/// The mirror list. A super never resolves a name that a follower declares, so it cannot send visitors there.
+fn urls(pool: &PoolView) -> String {
+    let servers: Vec<_> = pool.entries.iter().filter_map(|entry| Server::parse(entry, check_transport(pool))).collect();
+    let (unchecked, checked): (Vec<_>, Vec<_>) = servers.iter().partition(|server| server.has_unchecked_name());
+    // The order depends only on the replicated state, so that all supers serve the same list with the same tag.
+    let order = Order::new("", pool.settled_ms.unwrap_or_default());
+    let lines = mirror_list(checked, URL, &order).into_iter().map(|(_, line)| line);
+    let remark =
+        |server: &Server| format!("# {} is left out: its server name is not its approved host\n", server.title);
+    lines.chain(unchecked.into_iter().map(remark)).collect()
 }
 
 #[cfg(test)]
@@ -396,17 +347,18 @@ mod tests {
         let state = TestCluster::new(Settings::default(), 1).state;
         let pool = PoolSnapshot::default();
         let head = without_entries(&state, &pool, true, 0);
-        let of_class = |class| Selection { class: Some(class), ..Selection::default() };
-        let small = pool.render_listing(of_class(0), head.clone());
-        assert!(pool.listings.lock().is_empty(), "a filter without entries is stored");
+        let of_class =
+            |class| Selection { filter: Filter { class: Some(class), ..Filter::default() }, ..Selection::default() };
+        let small = pool.render_response(of_class(0), head.clone());
+        assert!(pool.responses.lock().is_empty(), "a filter without entries is stored");
         (0..2_000).for_each(|class| pool.store(of_class(class), &small));
-        assert_eq!(pool.listings.lock().len(), FILTERED_LISTINGS);
-        pool.render_listing(Selection::default(), head.clone());
-        assert!(pool.stored_listing(&Selection::default(), &head).is_some());
+        assert_eq!(pool.responses.lock().len(), FILTERED_RESPONSES);
+        pool.render_response(Selection::default(), head.clone());
+        assert!(pool.stored_response(&Selection::default(), &head).is_some());
 
         let (head, body) = (PoolView { round: head.round + 1, ..head }, Rendered::text("a".repeat(FILTERED_BYTES / 2)));
-        let large = Arc::new(Listing { head, tag: small.tag.clone(), body });
+        let large = Arc::new(Response { head, tag: small.tag.clone(), body });
         (0..5).for_each(|class| pool.store(of_class(class), &large));
-        assert_eq!(pool.listings.lock().len(), 2);
+        assert_eq!(pool.responses.lock().len(), 2);
     }
 }

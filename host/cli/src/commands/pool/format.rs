@@ -3,23 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use api::pool::{Order, Server, URL, check_transport, mirror_list, sends_name, title};
 use api::view::PoolView;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::Host;
 
-use super::haproxy;
-use super::layout::{FileFormat, HOST, Layout, URL};
+use super::layout::{FileFormat, Layout};
 use super::names::Answers;
-use super::order::Order;
-use super::server::{Server, check_transport, sends_name, title};
+use super::{haproxy, removal};
 
-const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
+pub const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
 /// The beginning of the second line, while the list is not current.
 const OLD: &str = "# This list is old: ";
 /// Follows a member's name in a comment.
 const LEFT_OUT: &str = " is left out: ";
 /// nginx refuses an upstream without servers. It never connects to one that is marked as down.
-const NGINX_PLACEHOLDER: &str = "server 127.0.0.1:1 down; # the pool is empty\n";
+pub const NGINX_PLACEHOLDER: &str = "server 127.0.0.1:1 down; # the pool is empty\n";
 
 /// Why a member of the pool is not in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +57,7 @@ impl Omission {
             }
             Self::SharedName => "another server of the backend has its server name; set --name to that name",
             Self::Port => "the port differs from --port",
-            Self::NoAddress => "its server name does not resolve; its owner must correct `service.name` or the DNS",
+            Self::NoAddress => "its server name does not resolve; its owner must correct the name or its DNS record",
             Self::OtherAddress => "its server name does not resolve to the address that passed the check",
             Self::Unresolved => "the name service has not answered for its server name yet",
             Self::Repeated => "the file has this node, address or URL already",
@@ -94,11 +93,15 @@ pub fn is_own_file(text: &str) -> bool {
     text.starts_with(HEADER)
 }
 
-/// Whether two files differ only in this command's remarks. `--line` can make the list itself look like comments.
+/// Whether a line is one of this command's comments. `--line` can make the list itself look like comments.
+pub fn is_remark(line: &str) -> bool {
+    let names_omission = line.starts_with("# ") && line.contains(LEFT_OUT);
+    line == HEADER || line.starts_with(OLD) || names_omission || removal::is_remark(line)
+}
+
+/// Whether two files differ only in this command's comments.
 pub fn has_same_list(one: &str, other: &str) -> bool {
-    let is_remark =
-        |line: &str| line == HEADER || line.starts_with(OLD) || (line.starts_with("# ") && line.contains(LEFT_OUT));
-    let [one, other] = [one, other].map(|text| text.split_inclusive('\n').filter(move |line| !is_remark(line)));
+    let [one, other] = [one, other].map(|text| text.split_inclusive('\n').filter(|line| !is_remark(line)));
     one.eq(other)
 }
 
@@ -118,12 +121,13 @@ impl Layout {
 
     /// Whether the file would have a name that no super has resolved.
     fn publishes_unchecked_name(&self, server: &Server) -> bool {
-        self.format == FileFormat::Urls && server.sent_name().is_some() && !server.has_approved_name()
+        self.format == FileFormat::Urls && server.has_unchecked_name()
     }
 
     /// `old_text` is the file that the content replaces.
     pub fn render(&self, pool: &PoolView, answers: &Answers, old_text: &str, order: &Order) -> Content {
-        let (mut targets, omitted) = self.select(pool, answers, &old_text.lines().collect());
+        let (targets, omitted) = self.select(pool, answers, &old_text.lines().collect());
+        let mut servers: Vec<&Server> = targets.iter().map(|target| &target.server).collect();
         let name = self.name.as_deref().unwrap_or_default();
         let list: String = match self.format {
             FileFormat::Nginx if targets.is_empty() => NGINX_PLACEHOLDER.into(),
@@ -133,14 +137,18 @@ impl Layout {
                 targets.iter().map(|Target { server, text }| format!("{text} {name} # {}\n", server.title)).collect()
             }
             FileFormat::Urls => {
-                targets.sort_by_cached_key(|target| order.rank(&target.server));
-                // Package managers take a comment only at the beginning of a line.
-                targets.iter().map(|target| format!("{}\n", target.text)).collect()
+                let lines = mirror_list(servers, self.template(), order);
+                servers = lines.iter().map(|(server, _)| *server).collect();
+                lines.into_iter().map(|(_, line)| line).collect()
             }
         };
         let mut text = format!("{HEADER}{list}");
         for (why, names) in &omitted {
             text.extend(names.iter().map(|name| format!("# {name}{LEFT_OUT}{}\n", why.text())));
+        }
+        // Supers of earlier releases report neither candidates nor the origins of endpoints.
+        if pool.candidates.is_some() {
+            text.push_str(&removal::record_of(&servers));
         }
         Content { text, members: targets.len(), omitted }
     }
@@ -199,7 +207,7 @@ impl Layout {
             return Err(Omission::Family);
         }
         let text = match self.format {
-            FileFormat::Urls => self.mirror_line(&server),
+            FileFormat::Urls => server.mirror_line(self.template()),
             FileFormat::Hosts => ip?.to_string(),
             FileFormat::Nginx | FileFormat::Haproxy => SocketAddr::new(ip?, server.service.port).to_string(),
         };
@@ -214,10 +222,8 @@ impl Layout {
         Ok(Target { server, text })
     }
 
-    /// Neither a URL nor a host has braces, so no replacement can add a placeholder.
-    fn mirror_line(&self, server: &Server) -> String {
-        let line = self.line.as_deref().unwrap_or(URL).replace(URL, &server.url());
-        line.replace(HOST, server.url_host().trim_matches(['[', ']']))
+    fn template(&self) -> &str {
+        self.line.as_deref().unwrap_or(URL)
     }
 
     /// Tests that the service was checked with the request that it will get.

@@ -1,12 +1,18 @@
 //! Writes a backend of HAProxy, in which each server can have its own scheme, name and weight.
 
+use api::pool::Server;
 use kernel::checks::exchange::Transport;
 
 use super::format::Target;
 use super::layout::Layout;
-use super::server::Server;
 
 const MAX_WEIGHT: u64 = 256;
+const SEND_NAME: &str = "    http-send-name-header Host\n";
+
+/// Whether a line is one of those before the servers.
+pub fn is_head(line: &str) -> bool {
+    line.starts_with("backend ") || line == SEND_NAME
+}
 
 /// Whether HAProxy sends each server its own name, because the options name none for all.
 pub fn sends_own_name(layout: &Layout, server: &Server) -> bool {
@@ -20,7 +26,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
     let heaviest = targets.iter().filter_map(|target| target.server.weight).max().unwrap_or(1);
     let mut text = format!("backend {}\n", layout.backend.as_deref().unwrap_or("pool"));
     if sets_host {
-        text.push_str("    http-send-name-header Host\n");
+        text.push_str(SEND_NAME);
     }
     for Target { server, text: address } in targets {
         let name = match server.sent_name() {

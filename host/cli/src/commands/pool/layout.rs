@@ -1,18 +1,12 @@
 //! The options that decide the content of the file.
 
+use api::pool::{HOST, URL, check_transport, dns_name, is_word, sends_name};
 use api::view::{AddressFamily, PoolView};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use commands::options::values::service_path;
 use kernel::base::plain::changes_layout;
 use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Service, ServiceError};
-
-use super::server::{check_transport, sends_name};
-
-/// The placeholders of `--line`.
-pub const URL: &str = "{url}";
-pub const HOST: &str = "{host}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum FileFormat {
@@ -34,10 +28,10 @@ pub struct Layout {
     /// The line of each node in a mirror list, with {url} or {host} in it [default: {url}]
     #[arg(long, value_name = "TEMPLATE", value_parser = line, allow_hyphen_values = true)]
     pub line: Option<String>,
-    /// List only nodes that passed at an address of this family
-    #[arg(long, value_parser = family(), ignore_case = true)]
+    /// From the selection. It applies here, so that the file can name the nodes of the other family.
+    #[arg(skip)]
     pub family: Option<AddressFamily>,
-    /// List only nodes with this scheme; for nginx and hosts, the default is that of the check
+    /// Take only nodes with this scheme; for nginx and hosts, the default is that of the check
     #[arg(long, value_parser = scheme(), ignore_case = true)]
     pub scheme: Option<Transport>,
     /// The path prefix that your balancer or clients request; nodes with another one are left out
@@ -46,7 +40,7 @@ pub struct Layout {
     /// The DNS name that your balancer or clients ask for; nodes that have another one are left out
     #[arg(long, value_parser = dns_name, required_if_eq("format", "hosts"))]
     pub name: Option<String>,
-    /// Also list nodes that were checked with another name, because they answer to yours too
+    /// Also take nodes that were checked with another name, because they answer to yours too
     #[arg(long)]
     pub any_name: bool,
     /// Leave out nodes on other ports, because a hosts file cannot name a port
@@ -79,11 +73,6 @@ impl Layout {
     }
 }
 
-fn family() -> impl TypedValueParser<Value = AddressFamily> {
-    let parse = |text: String| if text.ends_with('4') { AddressFamily::Ipv4 } else { AddressFamily::Ipv6 };
-    PossibleValuesParser::new(["ipv4", "ipv6"]).map(parse)
-}
-
 fn scheme() -> impl TypedValueParser<Value = Transport> {
     PossibleValuesParser::new(Transport::NAMES)
         .try_map(|text| Transport::parse(&text.to_lowercase()).ok_or("unknown scheme"))
@@ -100,19 +89,10 @@ fn line(text: &str) -> Result<String, &'static str> {
     }
 }
 
-pub fn dns_name(text: &str) -> Result<String, ServiceError> {
-    Some(Service::new(1, "", text)?.name).filter(|name| !name.is_empty()).ok_or(ServiceError::Name)
-}
-
 fn backend(text: &str) -> Result<String, &'static str> {
     if is_word(text, b"-_.") { Ok(text.into()) } else { Err("use only letters, digits and `-_.`") }
 }
 
 fn ca_file(text: &str) -> Result<String, &'static str> {
     if is_word(text, b"-_./@") { Ok(text.into()) } else { Err("use a path with only letters, digits and `-_./@`") }
-}
-
-/// Whether a text has only letters, digits and these signs.
-pub fn is_word(text: &str, signs: &[u8]) -> bool {
-    !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || signs.contains(&b))
 }

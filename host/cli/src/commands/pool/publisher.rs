@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::pool::Order;
 use api::view::{OldReason, PoolState};
 use commands::external;
 use commands::failure::Failure;
@@ -19,7 +20,7 @@ use super::file::PoolFile;
 use super::format::{Content, Omission, has_same_list, is_own_file, marked_as_old};
 use super::layout::Layout;
 use super::names::Names;
-use super::order::Order;
+use super::removal::{Remainder, SHORTENED, remainder};
 use super::source::Reading;
 use super::{OFF, OFF_HINT, STALE_HINT};
 
@@ -89,7 +90,7 @@ impl Publisher {
         }
     }
 
-    /// Writes the list, or else a notice into the old file.
+    /// Writes the list, or else a notice into the old file. Removed nodes leave the file in both cases.
     pub fn update(&mut self, reading: Reading) -> Result<Update, Problem> {
         let update = self.write_list(reading);
         if let Err((obstacle, _)) = &update
@@ -103,35 +104,56 @@ impl Publisher {
 
     fn write_list(&mut self, reading: Reading) -> Result<Update, Problem> {
         let pool = reading.map_err(|failure| (Obstacle::NoSuper, failure))?;
+        let own_text = self.read().filter(|text| is_own_file(text));
+        let format = self.layout.format;
+        let without_removed = || remainder(own_text.as_deref()?, format, &pool);
         if pool.state == PoolState::Off {
-            return Err((Obstacle::ChecksOff, Failure::new(OFF, OFF_HINT)));
+            return Err(self.keep(without_removed(), (Obstacle::ChecksOff, Failure::new(OFF, OFF_HINT))));
         }
         let problem = pool.old.as_ref().map(|old| {
             let message = format!("the pool is old since {}: {}", format_utc(old.since_ms), old.reason.text());
             (Obstacle::OldPool(old.reason), Failure::new(message, STALE_HINT))
         });
-        let own_text = self.read().filter(|text| is_own_file(text));
         // The list in a backup is older than the one in the file. Any other old list still follows the checks.
         if let Some(problem @ (Obstacle::OldPool(OldReason::Restored), _)) = &problem
             && own_text.is_some()
         {
-            return Err(problem.clone());
+            return Err(self.keep(without_removed(), problem.clone()));
         }
         let answers = self.names.answers();
         let order = Order::new(&host_name().unwrap_or_default(), system_time_ms());
-        let Content { text, members, omitted } =
-            self.layout.render(&pool, &answers.borrow(), &own_text.unwrap_or_default(), &order);
+        let Content { mut text, members, omitted } =
+            self.layout.render(&pool, &answers.borrow(), own_text.as_deref().unwrap_or_default(), &order);
         self.log_omissions(omitted);
         self.log_ignored(self.layout.ignored_options(&pool));
         if members < self.min {
-            let members = pluralize(&members, "usable node", "usable nodes");
-            let message = format!("the pool has {members}, and --min is {}", self.min);
-            let hint = "`pingward pool` lists the nodes, and `pingward explain NODE` shows why one is missing";
-            return Err((Obstacle::TooFew, Failure::new(message, hint)));
+            match without_removed() {
+                // The rest of the old list offers no more than the pool does.
+                Some(rest) if rest.members <= members => text.push_str(SHORTENED),
+                rest => return Err(self.keep(rest, self.too_few(members))),
+            }
         }
         let text = problem.as_ref().and_then(|(obstacle, _)| marked_as_old(&text, obstacle.text())).unwrap_or(text);
         let is_changed = self.write(&text).map_err(|error| (Obstacle::Unwritable, self.unwritable(&error)))?;
         Ok(Update { round: pool.round, members, omitted: pool.entries.len() - members, is_changed, problem })
+    }
+
+    fn too_few(&self, members: usize) -> Problem {
+        let members = pluralize(&members, "usable node", "usable nodes");
+        let message = format!("the pool has {members}, and --min is {}", self.min);
+        let hint = "`pingward pool` shows the nodes, and `pingward explain NODE` shows why one is missing";
+        (Obstacle::TooFew, Failure::new(message, hint))
+    }
+
+    /// Writes what remains of the old list, if a removal has shortened it. Returns the problem to report.
+    fn keep(&self, rest: Option<Remainder>, problem: Problem) -> Problem {
+        let Some(Remainder { text, members }) = rest else { return problem };
+        match self.write(&marked_as_old(&text, problem.0.text()).unwrap_or(text)) {
+            Ok(true) => tracing::info!(remaining = members, "took removed nodes out of the old list"),
+            Ok(false) => {}
+            Err(error) => return (Obstacle::Unwritable, self.unwritable(&error)),
+        }
+        problem
     }
 
     fn read(&self) -> Option<String> {

@@ -1,31 +1,58 @@
 //! The filters that a super applies to the pool.
 
+use api::view::AddressFamily;
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::client::query_text;
+use commands::failure::Failure;
+use commands::options::values::name;
 use kernel::members::labels::LabelFilter;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Selection {
-    /// List only nodes of this class
+    /// Take only nodes of this class
     #[arg(long, value_name = "N")]
     pub class: Option<u32>,
-    /// List only nodes with this label; repeatable, and a node must have all
+    /// Take only nodes with this label; repeatable, and a node must have all
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<LabelFilter>,
+    /// Take only nodes from the list with this name
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    pub list: Option<String>,
+    /// Take only nodes that passed at an address of this family
+    #[arg(long, value_parser = family(), ignore_case = true)]
+    pub family: Option<AddressFamily>,
 }
 
 impl Selection {
     pub fn route(&self) -> String {
         let class = self.class.map(|class| format!("class={class}"));
         let labels = LabelFilter::parameter(&self.labels).map(|labels| format!("label={}", query_text(&labels)));
-        let query: Vec<String> = class.into_iter().chain(labels).collect();
+        let list = self.list.as_deref().map(|list| format!("list={}", query_text(list)));
+        let family = self.family.map(|family| format!("family={}", family.name()));
+        let query: Vec<String> = [class, labels, list, family].into_iter().flatten().collect();
         if query.is_empty() { "/v1/pool".into() } else { format!("/v1/pool?{}", query.join("&")) }
     }
 
     /// The words that follow "member", such as ` of class 2 with country=DE`.
     pub fn text(&self) -> String {
         let class = self.class.map(|class| format!(" of class {class}")).unwrap_or_default();
-        let labels: Vec<_> = self.labels.iter().map(ToString::to_string).collect();
-        if labels.is_empty() { class } else { format!("{class} with {}", labels.join(" and ")) }
+        let list = self.list.as_ref().map(|list| format!(" from the list {list}")).unwrap_or_default();
+        let mut traits: Vec<_> = self.labels.iter().map(ToString::to_string).collect();
+        traits.extend(self.family.map(|family| format!("an {} address", family.name().replace("ip", "IP"))));
+        if traits.is_empty() { class + &list } else { format!("{class}{list} with {}", traits.join(" and ")) }
     }
+}
+
+fn family() -> impl TypedValueParser<Value = AddressFamily> {
+    let parse = |text: String| if text.ends_with('4') { AddressFamily::Ipv4 } else { AddressFamily::Ipv6 };
+    PossibleValuesParser::new(["ipv4", "ipv6"]).map(parse)
+}
+
+/// A super of an earlier release rejects a filter that it does not know.
+pub fn with_upgrade_hint(failure: Failure) -> Failure {
+    if failure.code.as_deref() == Some("bad_query") && failure.message.contains("unknown") {
+        return Failure { hint: Some("upgrade the supers, or leave out that filter".into()), ..failure };
+    }
+    failure
 }

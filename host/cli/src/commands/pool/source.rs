@@ -14,7 +14,7 @@ use net::retry::RetryDelay;
 use tokio::sync::watch::Sender;
 use tokio::time::{sleep, timeout};
 
-use super::selection::Selection;
+use super::selection::{Selection, with_upgrade_hint};
 use super::{STALE, STALE_HINT};
 
 const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
@@ -64,7 +64,7 @@ impl Source {
 
     async fn read_from(&mut self, api: &ApiClient) -> Reading {
         let etag = self.known.as_ref().map(|(_, etag)| etag.as_str());
-        let answer = api.get_if_changed(&self.selection.route(), etag).await;
+        let answer = api.get_if_changed(&self.selection.route(), etag).await.map_err(with_upgrade_hint);
         let Some((answer, etag)) = answer? else {
             let unasked = || Failure::new("the answer is 304 without a condition", "check the proxy").at(api.address());
             return self.known.as_ref().map(|(pool, _)| pool.clone()).ok_or_else(unasked);

@@ -1,10 +1,12 @@
 mod mixed;
+mod removals;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::pool::Order;
 use api::view::{OldPoolView, OldReason, PoolEntryView};
 use config::CommandLine;
 use kernel::checks::result::HostReason;
@@ -13,7 +15,6 @@ use probe::Resolver;
 use super::format::Omission;
 use super::layout::{FileFormat, Layout};
 use super::names::{Answers, Names};
-use super::order::Order;
 use super::publisher::{Obstacle, Publisher};
 use super::source::Reading;
 use super::*;
@@ -36,6 +37,7 @@ fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
         settled_ms: None,
         trusted_round: Some(9),
         transport,
+        candidates: None,
         entries: entries.into(),
     }
 }
@@ -300,11 +302,19 @@ fn the_list_says_when_it_is_empty_or_old() {
     for words in ["192.0.2.1:80 (old)", "1 of them without a current pass", "old, from round 7"] {
         assert!(pool_text(&pool, &Selection::default()).contains(words), "{words}");
     }
-    let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()] };
+    let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()], ..Selection::default() };
     assert!(
         pool_text(&view(PoolState::Stale, &[]), &selection)
             .starts_with("no node of class 2 with country=DE is in the pool")
     );
     assert!(pool_text(&view(PoolState::Stale, &[]), &Selection::default()).contains("may be old"));
     assert!(pool_text(&view(PoolState::Off, &[]), &Selection::default()).contains("checks.mode observe"));
+}
+
+#[test]
+fn the_super_gets_the_list_and_the_family() {
+    let family = Some(api::view::AddressFamily::Ipv6);
+    let selection = Selection { list: Some("security".into()), family, ..Selection::default() };
+    assert_eq!(selection.route(), "/v1/pool?list=security&family=ipv6");
+    assert_eq!(selection.text(), " from the list security with an IPv6 address");
 }

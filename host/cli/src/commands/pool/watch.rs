@@ -40,8 +40,8 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 /// Keep the pool in a file for a load balancer or DNS server, and run a command after each change
 ///
 /// The file is replaced atomically, and only if its content changes. The old list stays while too few nodes are left,
-/// checks are off, or no super has a current one; the log and a comment in the file then say so. A failed command is
-/// retried, also after a restart of this one.
+/// checks are off, or no super has a current one; the log and a comment in the file then say so. A node that an
+/// operator has removed leaves even an old list. A failed command is retried, also after a restart of this one.
 ///
 /// nginx uses one scheme, name and path for all its servers, and HAProxy one path. So the file has only the nodes that
 /// were checked with those of --scheme, --name and --path, and names the others in comments. Balancers get the address
@@ -63,7 +63,7 @@ pub struct Watch {
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,
-    /// Keep the old file while the new one would have fewer nodes
+    /// Keep the old list, except for removed nodes, while the new one would have fewer nodes
     #[arg(long, value_name = "N", default_value_t = 1)]
     min: usize,
     #[command(flatten)]
@@ -84,7 +84,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub async fn run(self) -> Result<(), Failure> {
+    pub async fn run(mut self) -> Result<(), Failure> {
+        self.layout.family = self.selection.family.take();
         let level = Some(ReadLevel::Linearizable.name());
         let apis = self.connection.apis()?.into_iter().map(|api| api.with_read_level(level)).collect();
         let source = Source::new(apis, self.selection);

@@ -1,7 +1,10 @@
 //! The route of the pool: its formats, filters and tags.
 
+use api::payload::RetirementPayload;
 use axum::http::StatusCode;
-use kernel::Operation;
+use kernel::checks::service::Service;
+use kernel::members::list::key_of;
+use kernel::{Command, Join, Operation};
 use serde_json::{Value, json};
 
 use super::checks::{NOT_FOUND, STALE};
@@ -19,6 +22,7 @@ async fn the_pool_lists_the_services_that_passed_in_every_format() {
     let entry = json!({
         "node": node, "name": "follower-3", "class": 7, "address": "127.0.0.3:80", "host": "127.0.0.3", "port": 80,
         "path": "/debian", "server_name": null, "old": false, "scheme": "http", "ip": "127.0.0.3", "labels": {},
+        "origin": { "approved": false, "round": pool["entries"][0]["origin"]["round"] },
     });
     assert_eq!(pool["entries"], json!([entry]));
     let labels = json!({
@@ -103,7 +107,7 @@ async fn an_entry_has_its_own_scheme_its_labels_and_the_address_at_which_its_nam
 }
 
 #[tokio::test]
-async fn filters_by_label_and_family_combine() {
+async fn filters_by_label_family_and_list_combine() {
     let rig = mixed_pool().await;
     for (query, expected) in [
         ("label=country=de", "a c"),
@@ -113,6 +117,9 @@ async fn filters_by_label_and_family_combine() {
         ("label=tier=DE", ""),
         ("family=ipv6", "a b"),
         ("family=ipv4&label=country=DE", "c"),
+        ("list=default", "a b c"),
+        ("list=default&family=ipv4", "c"),
+        ("list=other", ""),
         ("class=1&label=country=DE", ""),
     ] {
         // The second answer comes from the cache.
@@ -136,4 +143,56 @@ async fn a_new_label_changes_only_the_tags_of_the_lists_that_have_its_member() {
     rig.operate("PUT", &format!("/v1/nodes/{}/labels", id(1)), &json!({ "labels": { "country": "DE" } })).await.ok();
     assert_eq!(rig.get_unless(german, &known_german).await.json()["entries"].as_array().unwrap().len(), 3);
     assert_eq!(rig.get_unless(french, &known_french).await.status, StatusCode::NOT_MODIFIED);
+}
+
+#[tokio::test]
+async fn the_mirror_list_has_the_urls_of_the_selected_nodes() {
+    let rig = mixed_pool().await;
+    let german = "/v1/pool?format=urls&label=country=DE&list=default";
+    let answer = rig.get(german).await;
+    let mut urls: Vec<_> = answer.text.lines().collect();
+    urls.sort_unstable();
+    assert_eq!(urls, ["http://192.0.2.3/", "https://a.example.org/pub/"]);
+    assert_eq!(rig.get(&format!("{german}&family=ipv4")).await.text, "http://192.0.2.3/\n");
+    assert_eq!(rig.get_unless(german, &answer).await.status, StatusCode::NOT_MODIFIED);
+
+    let node = key_of("default", "a");
+    assert_eq!(rig.group.read(|state| api::pool::url_of(&state.members[&node], state)).unwrap(), urls[1]);
+    rig.decide(Operation::Ban { node, rounds: 9 }).await;
+    assert_eq!(rig.get_unless(german, &answer).await.text, "http://192.0.2.3/\n");
+}
+
+#[tokio::test]
+async fn the_mirror_list_has_no_name_that_a_follower_only_declares() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    let node = key(1).id();
+    let join = rig.group.read(|state| state.members[&node].join(node, 0));
+    rig.propose(Command::Join(Join { service: Service::new(80, "", "other.example.org").ok(), ..join })).await;
+    for _ in 0..3 {
+        rig.settle_checks(&[]).await;
+    }
+    let text = rig.get("/v1/pool?format=urls").await.text;
+    assert!(text.contains("http://127.0.0.2/debian/\n") && text.contains("# follower-1 is left out"), "{text}");
+    assert!(!text.contains("example.org"), "{text}");
+}
+
+#[tokio::test]
+async fn a_failing_node_is_a_candidate_and_a_removed_one_is_not() {
+    let mut rig = mixed_pool().await;
+    rig.settle_checks(&[(1, NOT_FOUND)]).await;
+    rig.decide(Operation::Ban { node: key(2).id(), rounds: 9 }).await;
+    rig.decide(Operation::Expel(key(3).id())).await;
+    rig.send::<RetirementPayload>(&[4], json!({ "sequence": 1 })).await.ok();
+    let rows = json!([{ "id": "a", "url": "https://a.example.org/pub/" }, { "id": "c", "url": "http://192.0.2.3/" }]);
+    rig.operate("PUT", "/v1/lists/default", &json!({ "rows": rows })).await.ok();
+
+    let known = rig.get("/v1/pool").await;
+    let pool = known.json();
+    assert_eq!(["entries", "candidates"].map(|field| pool[field].as_array().unwrap().len()), [4, 1]);
+    assert_eq!(pool["candidates"][0]["node"], key(1).id().to_string());
+    for query in ["label=country=DE", "list=default", "class=1"] {
+        assert_eq!(rig.read(&format!("/v1/pool?{query}")).await["candidates"], json!([]), "{query}");
+    }
+    rig.decide(Operation::Ban { node: key(1).id(), rounds: 9 }).await;
+    assert_eq!(rig.get_unless("/v1/pool", &known).await.json()["candidates"], json!([]));
 }

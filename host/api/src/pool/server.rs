@@ -4,27 +4,33 @@
 
 use std::net::IpAddr;
 
-use api::view::{PoolEntryView, PoolView};
-use commands::text::short;
 use kernel::NodeId;
 use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Host, NAME_BYTES, Service};
+use kernel::checks::service::{Host, NAME_BYTES, Service, ServiceError};
 use kernel::members::labels::{WEIGHT, parse_weight};
 
-use super::layout::{dns_name, is_word};
+use super::{HOST, URL, url};
+use crate::view::{EndpointOrigin, PoolEntryView, PoolView};
 
+/// An entry of the pool whose values are safe in a file.
 #[derive(Clone, Debug)]
 pub struct Server {
+    /// The member's key.
     pub node: NodeId,
     /// The member's name, for comments.
     pub title: String,
+    /// How the service is reached.
     pub scheme: Transport,
+    /// The address, or a name that an operator has approved.
     pub host: Host,
     /// The address that passed; `None` if the super does not say where a name passed.
     pub ip: Option<IpAddr>,
+    /// Port, path and server name.
     pub service: Service,
     /// `None` without that label.
     pub weight: Option<u32>,
+    /// Who set the endpoint, and when.
+    pub origin: EndpointOrigin,
 }
 
 impl Server {
@@ -49,12 +55,13 @@ impl Server {
             ip,
             service: Service::new(entry.port, path, name).ok()?,
             weight: entry.labels.get(WEIGHT).and_then(|text| parse_weight(text)),
+            origin: entry.origin,
         })
     }
 
     /// The name that the check has sent as `Host` or in TLS.
     pub fn sent_name(&self) -> Option<&str> {
-        Some(self.service.name.as_str()).filter(|name| sends_name(self.scheme) && !name.is_empty())
+        url::sent_name(self.scheme, &self.service)
     }
 
     /// Whether an operator has approved the sent name as the endpoint, so that the supers resolve it.
@@ -62,30 +69,29 @@ impl Server {
         matches!(&self.host, Host::Name(approved) if *approved == self.service.name)
     }
 
-    /// The name or address by which clients call it. An IPv6 address has brackets.
-    pub fn url_host(&self) -> String {
-        self.sent_name().map_or_else(|| self.host.to_string(), Into::into)
+    /// Whether its URL has a name that no super has resolved, and that can therefore lead anywhere.
+    pub fn has_unchecked_name(&self) -> bool {
+        self.sent_name().is_some() && !self.has_approved_name()
     }
 
     /// Host and port as in a URL and in the header `Host`.
     pub fn authority(&self) -> String {
-        match (self.scheme, self.service.port) {
-            (Transport::Http, 80) | (Transport::Https, 443) => self.url_host(),
-            (_, port) => format!("{}:{port}", self.url_host()),
-        }
+        url::authority(self.scheme, &self.host, &self.service)
     }
 
-    /// The URL has a declared name or path only if the check has sent it.
-    pub fn url(&self) -> String {
-        let path = if self.scheme.is_http() { format!("{}/", self.service.path) } else { String::new() };
-        format!("{}://{}{path}", self.scheme, self.authority())
+    /// Fills in [`URL`] and [`HOST`]. Neither value has braces, so no replacement can add a placeholder.
+    pub fn mirror_line(&self, template: &str) -> String {
+        let line = template.replace(URL, &url::whole(self.scheme, &self.host, &self.service));
+        line.replace(HOST, url::public_host(self.scheme, &self.host, &self.service).trim_matches(['[', ']']))
     }
 }
 
 /// The member's name if it is safe in a comment, and otherwise the beginning of its key.
 pub fn title(entry: &PoolEntryView) -> String {
     let name = entry.name.clone().filter(|name| name.len() <= NAME_BYTES && is_word(name, b"-.:"));
-    name.unwrap_or_else(|| NodeId::parse(&entry.node).map_or_else(|_| "?".into(), |node| short(&node.to_string())))
+    name.unwrap_or_else(|| {
+        NodeId::parse(&entry.node).map_or_else(|_| "?".into(), |node| node.to_string().chars().take(8).collect())
+    })
 }
 
 /// The transport of the pool's check. One of a later release gets the strictest rules.
@@ -93,6 +99,12 @@ pub fn check_transport(pool: &PoolView) -> Transport {
     pool.transport.as_deref().and_then(Transport::parse).unwrap_or(Transport::Https)
 }
 
-pub const fn sends_name(transport: Transport) -> bool {
-    transport.is_http() || transport.has_tls()
+/// Reads a DNS name, in any case.
+pub fn dns_name(text: &str) -> Result<String, ServiceError> {
+    Some(Service::new(1, "", text)?.name).filter(|name| !name.is_empty()).ok_or(ServiceError::Name)
+}
+
+/// Whether a text has only letters, digits and these signs.
+pub fn is_word(text: &str, signs: &[u8]) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || signs.contains(&b))
 }

@@ -20,7 +20,7 @@ impl Order {
 
     /// Lower ranks come first. This is weighted rendezvous hashing: a member's chance to come first is proportional to its
     /// weight, and its rank does not depend on the other members.
-    pub fn rank(&self, server: &Server) -> u64 {
+    pub(super) fn rank(&self, server: &Server) -> u64 {
         let Digest([a, b, c, d, ..]) = Digest::of(format!("{} {}", self.seed, server.node).as_bytes());
         let uniform = (f64::from(u32::from_be_bytes([a, b, c, d])) + 0.5) / (f64::from(u32::MAX) + 1.0);
         // The bits of positive numbers have the same order as the numbers.

@@ -1,0 +1,49 @@
+//! The URL of a service. It has a name or a path only if the check sends that.
+
+use kernel::State;
+use kernel::checks::exchange::Transport;
+use kernel::checks::service::{Host, Service};
+use kernel::members::Member;
+use kernel::policies::decide::Slot;
+
+/// The URL of a member's service; `None` without a service, or if neither the service nor a check has a scheme.
+pub fn url_of(member: &Member, cluster: &State) -> Option<String> {
+    let endpoint = member.profile.endpoint()?;
+    let scheme = match active_transport(cluster) {
+        Some(check) => endpoint.transport(check),
+        None => endpoint.service.scheme?,
+    };
+    Some(whole(scheme, &endpoint.host, &endpoint.service))
+}
+
+/// The transport of the active check; `None` if there is no check.
+pub fn active_transport(cluster: &State) -> Option<Transport> {
+    cluster.active(Slot::Check).and_then(|(_, row)| row.description.transport)
+}
+
+/// Whether a check with this transport sends a name, as `Host` or in TLS.
+pub const fn sends_name(transport: Transport) -> bool {
+    transport.is_http() || transport.has_tls()
+}
+
+pub(super) fn sent_name(scheme: Transport, service: &Service) -> Option<&str> {
+    Some(service.name.as_str()).filter(|name| sends_name(scheme) && !name.is_empty())
+}
+
+/// The name or address by which clients call the service. An IPv6 address has brackets.
+pub(super) fn public_host(scheme: Transport, host: &Host, service: &Service) -> String {
+    sent_name(scheme, service).map_or_else(|| host.to_string(), Into::into)
+}
+
+pub(super) fn authority(scheme: Transport, host: &Host, service: &Service) -> String {
+    let host = public_host(scheme, host, service);
+    match (scheme, service.port) {
+        (Transport::Http, 80) | (Transport::Https, 443) => host,
+        (_, port) => format!("{host}:{port}"),
+    }
+}
+
+pub(super) fn whole(scheme: Transport, host: &Host, service: &Service) -> String {
+    let path = if scheme.is_http() { format!("{}/", service.path) } else { String::new() };
+    format!("{scheme}://{}{path}", authority(scheme, host, service))
+}

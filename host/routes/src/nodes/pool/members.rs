@@ -1,0 +1,163 @@
+//! The members that are in the pool or can return to it, and the filters that select among them.
+
+use std::net::IpAddr;
+
+use api::pool::active_transport;
+use api::view::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView, non_empty};
+use kernel::checks::exchange::Transport;
+use kernel::checks::pool::PoolEntry;
+use kernel::checks::service::{Endpoint, Host};
+use kernel::members::Member;
+use kernel::members::labels::LabelFilter;
+use kernel::{NodeId, State};
+
+use crate::nodes::labels::LabelFilters;
+
+/// The conditions that all entries must meet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Filter {
+    pub class: Option<u32>,
+    pub family: Option<AddressFamily>,
+    pub labels: LabelFilters,
+    pub list: Option<String>,
+}
+
+impl Filter {
+    /// Tests all conditions but the family, which depends on the checks.
+    fn has(&self, member: &Candidate) -> bool {
+        let has_label = |filter: &LabelFilter| {
+            member.labels.iter().any(|(key, value)| *key == filter.key && filter.matches_value(value))
+        };
+        self.class.is_none_or(|class| class == member.class)
+            && (self.list.is_none() || self.list == member.list)
+            && self.labels.0.iter().all(has_label)
+    }
+}
+
+/// All members with a service that nobody has removed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Members {
+    /// In order of key.
+    in_pool: Vec<Row>,
+    others: Vec<Candidate>,
+}
+
+impl Members {
+    pub fn of(state: &State) -> Self {
+        let check = active_transport(state);
+        let in_pool = state.pool().into_iter().filter_map(|entry| Row::new(entry, check, state)).collect();
+        let mut members = Self { in_pool, others: Vec::new() };
+        for (node, member) in state.members.iter() {
+            if !members.is_in_pool(node) {
+                members.others.extend(Candidate::new(node, member, state));
+            }
+        }
+        members
+    }
+
+    pub const fn pool_size(&self) -> usize {
+        self.in_pool.len()
+    }
+
+    pub fn is_in_pool(&self, node: &NodeId) -> bool {
+        self.in_pool.binary_search_by_key(&node, |row| &row.member.node).is_ok()
+    }
+
+    pub fn select(&self, filter: &Filter) -> (Vec<PoolEntryView>, Vec<PoolCandidate>) {
+        let mut entries = Vec::new();
+        let mut candidates: Vec<_> =
+            self.others.iter().filter(|other| filter.has(other)).map(Candidate::view).collect();
+        for row in self.in_pool.iter().filter(|row| filter.has(&row.member)) {
+            if filter.family.is_none_or(|family| row.ip.is_some_and(|ip| family.has(ip))) {
+                entries.push(row.view());
+            } else {
+                candidates.push(row.member.view());
+            }
+        }
+        candidates.sort_by(|one, other| one.node.cmp(&other.node));
+        (entries, candidates)
+    }
+}
+
+/// Whether a person has taken the member out. A policy's penalty does not count, because a broken check can cause it.
+fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
+    let is_excluded_by_operator = member.hot.standing.is_excluded() && member.profile.decided_by.is_none();
+    is_excluded_by_operator || member.is_dropped() || member.retirement().is_some() || state.check_key(node).is_err()
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Candidate {
+    node: NodeId,
+    class: u32,
+    list: Option<String>,
+    labels: Vec<(String, String)>,
+    origin: EndpointOrigin,
+}
+
+impl Candidate {
+    /// `None` if the member has no service, or was removed.
+    fn new(node: &NodeId, member: &Member, state: &State) -> Option<Self> {
+        let service = member.profile.service.as_deref()?;
+        if is_removed(node, member, state) {
+            return None;
+        }
+        Some(Self {
+            node: *node,
+            class: member.profile.class,
+            list: member.list_entry().map(|entry| entry.list.clone()),
+            labels: member.labels().into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+            origin: EndpointOrigin { approved: service.approved.is_some(), round: service.since.0 },
+        })
+    }
+
+    fn view(&self) -> PoolCandidate {
+        PoolCandidate { node: self.node.to_string(), origin: self.origin }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Row {
+    member: Candidate,
+    name: String,
+    scheme: Option<Transport>,
+    endpoint: Endpoint,
+    ip: Option<IpAddr>,
+    is_old: bool,
+}
+
+impl Row {
+    /// `check` is the transport of the active check.
+    fn new(entry: PoolEntry<'_>, check: Option<Transport>, state: &State) -> Option<Self> {
+        let PoolEntry { node, member, endpoint, address, is_old } = entry;
+        Some(Self {
+            member: Candidate::new(node, member, state)?,
+            name: member.profile.name.clone(),
+            scheme: check.map(|check| endpoint.transport(check)),
+            endpoint,
+            ip: address.map(Into::into),
+            is_old,
+        })
+    }
+
+    fn view(&self) -> PoolEntryView {
+        let endpoint = &self.endpoint;
+        PoolEntryView {
+            node: self.member.node.to_string(),
+            name: non_empty(&self.name),
+            class: self.member.class,
+            scheme: self.scheme.map(|scheme| scheme.name().into()),
+            address: endpoint.address(),
+            host: match &endpoint.host {
+                Host::Ip(ip) => IpAddr::from(*ip).to_string(),
+                Host::Name(name) => name.clone(),
+            },
+            ip: self.ip.map(|ip| ip.to_string()),
+            port: endpoint.service.port,
+            path: non_empty(&endpoint.service.path),
+            server_name: endpoint.server_name().map(Into::into),
+            old: self.is_old,
+            labels: self.member.labels.iter().cloned().collect(),
+            origin: self.member.origin,
+        }
+    }
+}
