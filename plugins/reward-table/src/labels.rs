@@ -82,7 +82,9 @@ impl Columns {
 fn values(value: &Value) -> Option<Vec<String>> {
     match value {
         Value::Text(text) => {
-            Some(text.split([',', ';']).map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
+            // A comma before a space can be part of a name, as in "Korea, Republic of". The host decides that.
+            let separators: &[char] = if text.contains(", ") { &[';'] } else { &[',', ';'] };
+            Some(text.split(separators).map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
         }
         Value::Whole(number) => Some(vec![number.to_string()]),
         Value::Boolean(flag) => Some(vec![flag.to_string()]),

@@ -2,6 +2,8 @@
 //!
 //! Load balancers read `weight`. Policies can read any label, so a change is guarded and recorded as that of a class is.
 
+mod items;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -11,6 +13,8 @@ use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
+pub use self::items::items;
+use self::items::normal_item;
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
@@ -72,11 +76,6 @@ pub fn parse_weight(value: &str) -> Option<u32> {
 /// A semicolon separates the filters of a query, so a list that is written with semicolons gets commas.
 fn normal_value(text: &str) -> String {
     text.trim().replace(';', ",")
-}
-
-/// The items of a value, which may be a list with commas.
-pub fn items(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 impl Labels {
@@ -171,8 +170,8 @@ impl LabelFilter {
 
     /// Whether the filter selects a label with its key and this value. Capitals make no difference.
     pub fn matches_value(&self, value: &str) -> bool {
-        let wanted: Vec<_> = items(&self.value).map(str::to_lowercase).collect();
-        items(value).any(|item| wanted.contains(&item.to_lowercase()))
+        let wanted: Vec<_> = items(&self.value).map(normal_item).collect();
+        items(value).any(|item| wanted.contains(&normal_item(item)))
     }
 }
 
