@@ -87,6 +87,7 @@ reasons! {
         Age: rule.max_age.map_or("{seconds} behind".into(), |limit| format!("{{seconds}} behind, limit {limit}")),
         Ahead: format!("the time is {{seconds}} in the future, limit {MAX_AHEAD}"),
         OtherChain: rule.other_chain_text(),
+        WebPage: "serves a web page instead of a time",
     }
 }
 
@@ -122,7 +123,7 @@ impl File {
 
 impl Reasons for FileReason {
     fn place(self) -> u16 {
-        Why::OtherChain.place() + 1 + self.file * 3 + self.kind as u16
+        Why::WebPage.place() + 1 + self.file * 3 + self.kind as u16
     }
 }
 
@@ -141,11 +142,7 @@ impl Http {
             Some(Source::Chain(_)) => "the body lacks the results of eth_blockNumber and eth_chainId; allow both, \
                                        and batches of requests"
                 .into(),
-            Some(Source::Body) if self.max_age.is_some() => {
-                "the first 4 KiB of the body have no time in UTC or with an offset; if it follows other text, set \
-                 `time_after`"
-                    .into()
-            }
+            Some(Source::Body) if self.max_age.is_some() => "serves a file without a readable time".into(),
             Some(Source::Body) | None => "the body is not a number".into(),
         }
     }
@@ -191,7 +188,13 @@ impl Http {
             Some(Source::Pointer(pointer)) => reply.json(pointer).and_then(judge_text),
             Some(Source::Chain(id)) => chain::judge(reply, *id),
         };
-        verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(Why::NoNumber)))
+        verdict.unwrap_or_else(|| wrong_body(reply, Verdict::failed(self.why_no_number(reply))))
+    }
+
+    /// A parked domain answers every request with a web page.
+    fn why_no_number(&self, reply: &Reply) -> Why {
+        let expects_time_file = self.max_age.is_some() && self.number == Some(Source::Body);
+        if expects_time_file && search::is_web_page(&reply.body) { Why::WebPage } else { Why::NoNumber }
     }
 
     /// Judges the time that `find` returns for the first bytes of the body.

@@ -14,6 +14,8 @@ const LINE_BYTES: usize = 80;
 const MIN_LINE_BYTES: usize = 9;
 /// A time without a label must be among this many lines. Further down, it is rather the time of an entry.
 const HEAD_LINES: usize = 20;
+/// A web page has its first tag within this many bytes.
+const HTML_BYTES: usize = 256;
 
 /// The part of a page that was read. Only its time and label must be UTF-8.
 #[derive(Clone, Copy, Debug)]
@@ -79,9 +81,17 @@ impl<'a> Page<'a> {
         if self.is_cut {
             lines.next_back();
         }
-        let is_html = |line: &[u8]| strip_name(line, "html").or_else(|| strip_name(line, "!doctype html")).is_some();
-        lines.take_while(move |line| !is_html(line)).filter(|line| line.len() >= MIN_LINE_BYTES)
+        lines.take_while(|line| !is_html(line)).filter(|line| line.len() >= MIN_LINE_BYTES)
     }
+}
+
+pub fn is_web_page(body: &[u8]) -> bool {
+    body.get(..HTML_BYTES).unwrap_or(body).split(|byte| *byte == b'<').skip(1).any(is_html)
+}
+
+/// Whether the text after a `<` opens a web page.
+fn is_html(tag: &[u8]) -> bool {
+    strip_name(tag, "html").or_else(|| strip_name(tag, "!doctype html")).is_some()
 }
 
 /// An XML tag also begins a line, so that `<timestamp>` is a label like `Date:`.

@@ -97,7 +97,6 @@ fn a_time_is_read_in_every_usual_form() {
     let no_time = (Failed, text.as_str(), 0);
     for body in [
         "",
-        "<html>1767222000",
         "404 Not Found",
         "1767222000.",
         "1.767222e9",

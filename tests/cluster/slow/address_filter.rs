@@ -23,8 +23,8 @@ fn neither_a_follower_nor_an_approval_nor_a_redirect_reaches_a_refused_address()
     let (site, _super) = start_super(folder.path(), &checks);
     let api = &site.api;
     let cases = [
-        ("declared", None, "checks.allow_networks"),
-        ("named", Some(format!("localhost:{port}")), "checks.allow_networks"),
+        ("declared", None, "private or special"),
+        ("named", Some(format!("localhost:{port}")), "private or special"),
         ("port", Some(on_refused_port.address.to_string()), "does not check port"),
         ("redirect", Some(redirecting.address.to_string()), "302"),
         ("good", Some(good.address.to_string()), "answered 200"),

@@ -171,8 +171,9 @@ macro_rules! host_reasons {
     };
 }
 
+// Visitors read these texts, so they name no config key. `doctor` and the alerts give that advice.
 host_reasons! {
-    2001 NoService Failed "no_service" "the node declares no service; set `service.port` in its config";
+    2001 NoService Failed "no_service" "the node declares no service";
     2002 PortNotAllowed Failed "port_not_allowed" "the super does not check port {number}; use another, or ask the operator";
     2003 EndpointTaken Failed "endpoint_taken" "another node has the same address and port";
     2004 Refused Failed "refused" "connection refused on port {number}";
@@ -181,7 +182,7 @@ host_reasons! {
     2007 Closed Failed "closed" "the connection ended before the reply was complete";
     2008 Tls Failed "tls" "the TLS handshake failed; the check needs TLS on this port";
     2009 CertificateExpired Failed "certificate_expired" "the certificate has expired, or is not valid yet";
-    2010 CertificateName Failed "certificate_name" "the certificate is for another name; set `service.name`";
+    2010 CertificateName Failed "certificate_name" "the certificate is for another name";
     2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority, or its chain is incomplete";
     2012 NotHttp Failed "not_http" "the reply is not valid HTTP/1.1";
     2013 HeadersTooLong Failed "headers_too_long" "the reply has more than 256 headers or 16 KiB of them; send fewer or shorter ones";
@@ -192,7 +193,7 @@ host_reasons! {
     2018 CertificateNoNames Failed "certificate_no_names" "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
     2019 CertificateInvalid Failed "certificate_invalid" "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
     2020 CertificateSignature Failed "certificate_signature" "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
-    2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and not in the super's `checks.allow_networks`";
+    2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and the super may not check it";
     2102 NoRoute Unknown "no_route" "the checking machine has no route to the address";
     2103 Unresolved Unknown "unresolved" "the checking machine cannot resolve the name";
     2104 Busy Unknown "busy" "the checking machine was overloaded or delayed";
@@ -203,7 +204,7 @@ host_reasons! {
     2109 Replaced Unknown "replaced" "the check component was replaced during the round";
     2120 Inconclusive Unknown "inconclusive" "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
     2121 TimeJumped Unknown "time_jumped" "the service passes by the time without an unconfirmed jump of the supers' clocks";
-    2122 NoSecret Unknown "no_secret" "the check needs a secret, and the super has no readable `checks.secret_file`";
+    2122 NoSecret Unknown "no_secret" "the check needs a secret, and the super has none";
 }
 
 impl HostReason {
@@ -252,6 +253,13 @@ mod tests {
             assert_eq!(Verdict { outcome: CheckOutcome::Failed, reason, value }.text(&reasons), text);
         }
         assert_eq!(HostReason::Timeout.with(2_000_000).text(&[]), "no complete reply within 2 s");
+    }
+
+    #[test]
+    fn no_reason_of_the_host_names_a_config_key() {
+        for text in HostReason::ALL.iter().map(|reason| reason.template()) {
+            assert!(["`", "_", "service.", "checks."].iter().all(|sign| !text.contains(sign)), "{text}");
+        }
     }
 
     #[test]

@@ -124,10 +124,21 @@ fn other_numbers_and_dates_are_not_the_time_of_a_file() {
         "Expires 31 Dec 2025 09:00:00 UTC\n",
         "Uptime: 1767171600\n",
         "[Files]\n1767171600\tf\t512\tREADME\n",
+    ] {
+        assert_eq!(trial.judge(&served(&trial, file)), (Failed, text.as_str(), 0), "{file}");
+    }
+}
+
+#[test]
+fn a_web_page_has_a_reason_that_visitors_understand() {
+    let trial = trial(r#"{"max_age":"20h"}"#);
+    assert!(trial.reasons().iter().all(|text| !text.contains(['`', '_'])), "a reason names a config key");
+    for file in [
+        "<html>1767222000",
         "<!DOCTYPE html>\n<title>Not found</title>\n<time>2025-12-31T09:00:00Z</time>\n",
         "<?xml version=\"1.0\"?>\n<HTML><pre>\nDate: Wed, 31 Dec 2025 09:00:00 UTC\n2025-12-31 09:00\n</pre>",
     ] {
-        assert_eq!(trial.judge(&served(&trial, file)), (Failed, text.as_str(), 0), "{file}");
+        assert_eq!(trial.judge(&served(&trial, file)), (Failed, "serves a web page instead of a time", 0), "{file}");
     }
 }
 

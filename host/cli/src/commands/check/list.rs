@@ -20,7 +20,7 @@ use kernel::checks::service::Endpoint;
 use probe::Prober;
 use serde_json::{Value, json};
 
-use super::report::{redirect_target, result_json};
+use super::report::{redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
 use crate::list_file::{ListFile, SkippedLines};
@@ -174,7 +174,7 @@ fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
     })
 }
 
-/// Names the passes that a super with the default config would not repeat.
+/// Names the passes that a super with the default config would not repeat, and advises on times that were not found.
 fn hints(rows: &[Row]) -> Vec<String> {
     let (filter, passed) = (Filter::default(), rows.iter().filter(|row| row.outcome == CheckOutcome::Passed));
     let refusals: Vec<u16> = passed.filter_map(|row| Some(filter.permit(row.address?).err()?.reason)).collect();
@@ -187,5 +187,5 @@ fn hints(rows: &[Row]) -> Vec<String> {
         (HostReason::AddressNotAllowed, "an address", "checks.allow_networks"),
         (HostReason::PortNotAllowed, "a port", "checks.allow_ports"),
     ];
-    kinds.into_iter().filter_map(hint).collect()
+    kinds.into_iter().filter_map(hint).chain(rows.iter().find_map(|row| time_hint(&row.view))).collect()
 }

@@ -114,7 +114,7 @@ impl Report {
             let is_allowed = DEFAULT_PORTS.iter().any(|ports| ports.contains(&port));
             (!is_allowed).then(|| format!("a super checks port {port} only if its `checks.allow_ports` names it"))
         } else if reason == Some(HostReason::CertificateName) {
-            Some("--name sets the name for this command".into())
+            Some("--name sets the name for this command, and `service.name` sets it for a follower".into())
         } else if reason.is_some_and(HostReason::lacks_authority) {
             Some(
                 "add a private authority to the system's authorities, here and on the supers. SSL_CERT_FILE replaces them \
@@ -130,9 +130,17 @@ impl Report {
                 "the URL's path is a prefix; to request a file, move it to the config: {{\"path\":\"{path}\"}}"
             ))
         } else {
-            None
+            time_hint(&self.view())
         }
     }
+}
+
+/// Advice for a file in which `check-http` finds no time. Its reasons give none, because visitors read them.
+pub fn time_hint(view: &CheckView) -> Option<String> {
+    let reasons = ["serves a web page instead of a time", "serves a file without a readable time"];
+    let hint = "the check looks in the first 4 KiB for a time in UTC or with an offset; if the time is in a web page or \
+                follows other text, set `time_after` in the check's config";
+    reasons.contains(&view.text.as_deref()?).then(|| hint.into())
 }
 
 /// The start of the URL to which a reply redirects.
@@ -205,6 +213,15 @@ mod tests {
         let hint = |url| report(url, Ok(Reply::default()), CheckOutcome::Passed).hint();
         assert_eq!(hint("http://a.example:8080"), None);
         assert!(hint("http://a.example:81").unwrap().contains("checks.allow_ports"));
+    }
+
+    #[test]
+    fn the_hint_names_the_config_key_that_the_reason_leaves_out() {
+        let mut parked = report("http://a.example", Ok(Reply::default()), CheckOutcome::Failed);
+        parked.description.reasons = vec!["serves a web page instead of a time".into()];
+        assert!(parked.hint().unwrap().contains("`time_after`"));
+        let misnamed = report("https://a.example", Err(HostReason::CertificateName.into()), CheckOutcome::Failed);
+        assert!(misnamed.hint().unwrap().contains("`service.name`"));
     }
 
     #[test]
