@@ -72,7 +72,8 @@ enum WaitFor {
 /// --config and --api select that follower or validator, not a super. With --key, that key signs the record, and its
 /// wallet pays the fee, if there is one; no token is needed. Without --key, the node itself is the author. Only the
 /// node's operator may do that, through the admin socket (--config) or with the admin token. `[records] raw = "open"`
-/// in the node's config allows it for everybody.
+/// in the node's config allows it for everybody. If the validators refuse the record, the command prints the receipt
+/// and exits with 1.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record submit reading.json --key author.key --api http://127.0.0.1:8081
@@ -106,7 +107,12 @@ impl Submit {
             }
             None => self.connection.node_api_with_any_rights()?.send_bytes(&route, body).await?,
         };
-        self.connection.output.show(&answer, receipt_text)
+        self.connection.output.show(&answer, receipt_text)?;
+        if decode::<Submitted>(&answer)?.state == "refused" {
+            let hint = "the receipt has the reason, and `pingward policy list` shows the signing policy";
+            return Err(Failure::new("the validators refused the record", hint));
+        }
+        Ok(())
     }
 }
 
