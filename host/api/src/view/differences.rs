@@ -154,7 +154,8 @@ struct Config {
 impl Config {
     fn of(policy: PolicyParts<'_>) -> Self {
         let name = &policy.description.name;
-        let (docs, texts) = (builtin_docs::of(name, &policy.component), builtin_docs::named(name));
+        let (docs, texts) =
+            (builtin_docs::of(name, &policy.component), builtin_docs::of_any_version(name, &policy.component));
         let mut config = Self { values: Map::new(), docs, texts };
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
             config.values.insert(key.key.into(), serde_json::from_str(key.default).unwrap_or_default());
