@@ -47,7 +47,7 @@ fn pay_follows_a_label_and_time_switched_off_counts_against_the_uptime() {
     let kiwi = follower.start();
     wait_until_paid(&site.api, "kiwi");
     let operate = |arguments: &[&str]| {
-        let done = run(folder.path(), &[arguments, &["--config", &site.config()]].concat());
+        let done = run(&site.folder, &[arguments, &["--config", "node.toml"]].concat());
         let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
         assert!(done.status.success(), "{text}");
         text

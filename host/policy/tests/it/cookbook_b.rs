@@ -2,7 +2,7 @@
 
 use kernel::Digest;
 use kernel::policies::decide::{
-    Call, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
+    Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
 };
 use policy::{Admitted, admit};
 use proptest::prelude::*;
@@ -65,7 +65,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new(history: &History, memory_bytes: u32) -> Self {
+    fn new(history: &History, description: &Description) -> Self {
         let population = history.members.len();
         Self {
             round: RoundInput {
@@ -90,9 +90,19 @@ impl Cluster {
                 class: history.members.iter().map(|member| member.1).collect(),
                 group: history.members.iter().map(|member| member.2).collect(),
                 flags: history.members.iter().map(|member| member.3).collect(),
-                extra: Vec::new(),
+                extra: description
+                    .extra
+                    .iter()
+                    .map(|name| Column { name: name.clone(), values: vec![0; population] })
+                    .collect(),
             },
-            memory: history.initial_memory.iter().copied().cycle().take(population * memory_bytes as usize).collect(),
+            memory: history
+                .initial_memory
+                .iter()
+                .copied()
+                .cycle()
+                .take(population * description.memory_bytes as usize)
+                .collect(),
         }
     }
 
@@ -103,6 +113,9 @@ impl Cluster {
         self.round.suspect = step.1;
         self.members.presence = step.2.iter().map(|observation| observation.0).collect();
         self.members.rtt_us = step.2.iter().map(|observation| observation.1).collect();
+        for column in self.members.extra.iter_mut().filter(|column| column.name == "member.response-us") {
+            column.values = step.2.iter().map(|observation| observation.1.into()).collect();
+        }
         self.members.age.iter_mut().for_each(|age| *age += 1);
     }
 
@@ -137,7 +150,7 @@ fn check_ban_policy(
     native: fn(&Call<'_>) -> Result<Judgement, String>,
 ) -> Result<(), TestCaseError> {
     let component = admitted(Slot::Ban, component, config);
-    let mut cluster = Cluster::new(history, component.description.memory_bytes);
+    let mut cluster = Cluster::new(history, &component.description);
     for step in &history.steps {
         cluster.next(step);
         let call = cluster.call(config);
@@ -156,7 +169,7 @@ fn check_reward_policy(
     native: fn(&Call<'_>) -> Result<Reward, String>,
 ) -> Result<(), TestCaseError> {
     let component = admitted(Slot::Reward, component, config);
-    let mut cluster = Cluster::new(history, component.description.memory_bytes);
+    let mut cluster = Cluster::new(history, &component.description);
     for step in &history.steps {
         cluster.next(step);
         // Suspend some members, so that they are not paid.
@@ -234,7 +247,7 @@ fn fuel_per_member_is_far_below_the_limit() {
         let members = (0..population as u32).map(|i| (i, i % 3, i / 2, 0)).collect();
         let history = History { members, initial_memory: vec![0], steps: steps(population) };
         let component = admitted(slot, component, "{}");
-        let mut cluster = Cluster::new(&history, component.description.memory_bytes);
+        let mut cluster = Cluster::new(&history, &component.description);
         let mut last = 0;
         for step in &history.steps {
             cluster.next(step);

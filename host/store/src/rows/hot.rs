@@ -147,7 +147,7 @@ mod tests {
             any,
             |rows| Ok(hot_columns::encode(rows)),
             |bytes| decode_block(0, bytes),
-            "0000000000000000",
+            "a5c85c74d4d76e14",
         );
     }
 

@@ -13,7 +13,7 @@ impl World {
         for (old, new) in outcome.replaced_keys() {
             let (at, oracle) = (self.oracle.members[&old], &mut self.oracle);
             let number = oracle.state.members[&new].profile.number;
-            let Some((node, standing, _)) = before.get_mut(&number).filter(|(node, ..)| *node == old) else {
+            let Some((node, standing, ..)) = before.get_mut(&number).filter(|(node, ..)| *node == old) else {
                 return oracle.report_violation(format!("follower {at} has another number under its new key"));
             };
             *node = new;

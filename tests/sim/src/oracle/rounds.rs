@@ -75,6 +75,7 @@ impl World {
             oracle.forget();
         }
         self.follow_new_keys(&outcome, &mut before);
+        self.check_stored_outages(&outcome);
         self.check_thefts(command, &outcome);
         self.check_invitation(command, &outcome);
         self.check_payouts(command, &outcome);

@@ -114,7 +114,16 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
         let round = cluster.settle(&SimulatedRound { down, causes, ..SimulatedRound::default() });
         assert_eq!((round.differing_points, round.differing_standings), (0, 0), "{round:?}");
         assert_eq!(cluster.shadow.real, cluster.world.state, "the shadow and the cluster applied the same log");
-        assert_eq!(cluster.shadow.simulated.members, cluster.world.state.members);
+        // A simulation records no facts, uptimes and outages, on which no decision depends.
+        let decided = |state: &State| {
+            let mut members: Vec<_> = state.members.values().cloned().collect();
+            for member in &mut members {
+                (member.hot.last_seen, member.hot.tally, member.profile.outages) = (None, None, None);
+                member.profile.restriction_changed_ms = None;
+            }
+            members
+        };
+        assert_eq!(decided(&cluster.shadow.simulated), decided(&cluster.world.state));
         // A simulation also keeps blocks that are all zero.
         let mut memory = cluster.shadow.simulated.slots[1].memory.clone();
         memory.drop_if_zero(0);

@@ -120,7 +120,7 @@ fn a_shadow_follows_syncs_and_pays_only_a_claimed_member() {
 }
 
 #[test]
-fn a_backtest_of_a_stricter_policy_suspends_a_listed_member_sooner_and_bans_none() {
+fn a_backtest_of_a_stricter_policy_bans_a_listed_member_sooner() {
     const STRICT: &str = "keeps:1,5";
     let (cluster, first_sync) = Cluster::with_list();
     let score_of = |ban: &str| {
@@ -133,6 +133,6 @@ fn a_backtest_of_a_stricter_policy_suspends_a_listed_member_sooner_and_bans_none
         trial.score().total()
     };
     let (active, strict) = (score_of(BAN), score_of(STRICT));
-    assert_eq!([&active, &strict].map(|score| (score.suspensions.total, score.bans.total)), [(1, 0); 2]);
+    assert_eq!([&active, &strict].map(|score| (score.suspensions.total, score.bans.total)), [(0, 1); 2]);
     assert_eq!(strict.excluded_ms, active.excluded_ms + 2 * 10_000);
 }
