@@ -11,8 +11,8 @@ use api::problem::{Code, Problem};
 use api::view::{HistoryLinks, PageLinks, SinceView};
 use kernel::State as Cluster;
 use kernel::members::NodeTable;
-use kernel::{LogIndex, NodeId, RoundId};
-use store::{Direction, LineKey, MoveKey, Page, Seek, Since};
+use kernel::{LogIndex, MemberNumber, NodeId, RoundId};
+use store::{Direction, LineKey, MoveKey, OutageKey, Page, Seek, Since};
 
 /// Maximum number of items per page.
 pub const MAX_PAGE_ITEMS: u16 = 1_000;
@@ -244,6 +244,16 @@ impl Cursor for LineKey {
     }
     fn write(&self) -> String {
         format!("{}-{}", self.index, self.part)
+    }
+}
+
+impl Cursor for OutageKey {
+    fn read(text: &str) -> Option<Self> {
+        LineKey::read(text).map(|LineKey { index, part }| Self { index, number: MemberNumber(part) })
+    }
+
+    fn write(&self) -> String {
+        LineKey { index: self.index, part: self.number.0 }.write()
     }
 }
 

@@ -9,6 +9,7 @@ mod advice;
 mod checks;
 mod facts;
 mod listed;
+mod outages;
 pub(crate) mod route;
 mod sentences;
 mod situation;
@@ -22,7 +23,7 @@ use api::view::explanation::{
 };
 use api::view::{
     Cause, CauseKind, FaultView, FormerKey, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    ReliabilityView, RoundSummary, name_of, non_empty, nonzero_round,
+    ReliabilityView, RoundSummary, StateView, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -47,6 +48,7 @@ use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
 use supernode::refused_members::RefusedMembers;
 
+use crate::outages::read::OutageReader;
 use crate::rounds::days::{DailyPresence, expected_rounds};
 
 /// Short access to a state that may change between two calls.
@@ -160,6 +162,8 @@ pub fn explain(
     let stored = StoredRound::read(cluster, store, (node, &member), round, settled)?;
     let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
+    let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
+    let (outages, outages_7d) = outages::read(&outage_reader, store)?;
     // In a suspect round, the ban policy sees only the members that answered.
     let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
@@ -249,6 +253,7 @@ pub fn explain(
                 moves: moves.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
             }),
             now: Situation {
+                state: StateView::of(&node, &member, latest_checks.as_ref(), pool_entry.is_some(), state),
                 warning: warnings.of(state, &node).map(|warning| warning.text),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
                 refused: refused.limit(&node, state),
@@ -261,6 +266,8 @@ pub fn explain(
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), with_bans, state),
             ban_rounds: stored.ban_rounds,
+            outages,
+            outages_7d,
             last_incident: stored.incident.map(Into::into),
             cause: None,
             advice: Vec::new(),
@@ -416,6 +423,8 @@ fn situation_of(
     let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
     Situation {
+        state: StateView::default(),
+        pays: state.pays_points(),
         round: settled.0,
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),

@@ -13,6 +13,7 @@ mod cluster;
 pub mod explain;
 pub mod forecast;
 pub mod nodes;
+pub mod outages;
 mod owners;
 pub mod points;
 mod policies;

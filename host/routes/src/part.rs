@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use api::directory::Directory;
 use api::problem::{Code, Problem};
-use api::view::{Check, Status};
+use api::view::{Check, PageView, Status};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
@@ -39,6 +39,11 @@ impl SuperApi {
 }
 
 impl Part for SuperApi {
+    fn page(self: Arc<Self>, app: &rest::App) -> Answer<'_, PageView> {
+        let app = self.app(app);
+        Box::pin(async move { Ok(app.read(Freshness::LOCAL, PageView::of).await?.body) })
+    }
+
     fn routes(self: Arc<Self>, app: &rest::App) -> Routes {
         static TABLE: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
         TABLE.with_state(self.app(app))
@@ -49,6 +54,8 @@ impl Part for SuperApi {
             "/v1/status",
             "/v1/followers/queue",
             "/v1/nodes",
+            "/v1/outages",
+            "/v1/lists",
             "/v1/pool",
             "/v1/rewards",
             "/v1/payouts",

@@ -2,7 +2,7 @@
 
 use rest::{Route, routes};
 
-use crate::{App, access, cluster, explain, forecast, nodes, owners, points, policies, records, rounds};
+use crate::{App, access, cluster, explain, forecast, nodes, outages, owners, points, policies, records, rounds};
 
 pub const ROUTES: &[Route<App>] = &[
     || routes!(Read: nodes::queue::queue),
@@ -19,6 +19,9 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Operator: nodes::bans::lift),
     || routes!(Read: nodes::summary::member_summary),
     || routes!(Read: nodes::overview::page_nodes),
+    || routes!(Read: outages::page_outages),
+    || routes!(Read: cluster::page::uptimes::page_uptimes),
+    || routes!(Own: outages::outages),
     || routes!(Operator: nodes::class::class),
     || routes!(Operator: nodes::labels::set_labels),
     || routes!(Read: nodes::lists::lists),

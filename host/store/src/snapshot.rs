@@ -480,7 +480,7 @@ mod tests {
             Table::Named(table) => table.name().to_owned(),
         };
         let names: Vec<_> = TABLES.iter().map(|table| name(table)[..2].to_owned()).collect();
-        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61 35 36 37 63 38 70 71 39 72 73";
+        let expected = "02 04 06 10 20 21 22 28 03 05 07 08 09 23 24 25 26 27 12 13 14 15 29 30 31 32 33 34 61 35 36 37 63 38 70 71 39 72 73 74 75";
         assert_eq!(names.join(" "), expected);
     }
 }

@@ -14,6 +14,7 @@
 //! cargo run --release --bin bench -- records
 //! cargo run --release --bin bench -- audit
 //! cargo run --release --bin bench -- earnings
+//! cargo run --release --bin bench -- outages
 //! cargo run --release --bin bench -- payout
 //! cargo run --release --bin bench -- console
 //! cargo run --release --bin bench -- memory
@@ -44,6 +45,7 @@ mod listed;
 mod load;
 mod memory;
 mod native;
+mod outages;
 mod payout;
 mod pool;
 mod process;
@@ -100,6 +102,8 @@ enum Command {
     Audit(audit::Options),
     /// Simulate a year of rounds, and measure the earnings of 100 nodes by day and month.
     Earnings(earnings::Options),
+    /// Simulate a month of outages, and measure the pages that show them and the cost of recording them.
+    Outages(outages::Options),
     /// Measure how long a payout to all members of a large cluster delays a round.
     Payout(payout::Options),
     /// Compare what a follower costs a super with a bare TLS server, and check that all pongs are counted.
@@ -152,6 +156,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Records(options) => records::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
         Command::Earnings(options) => earnings::run(&options)?,
+        Command::Outages(options) => outages::run(&options)?,
         Command::Payout(options) => payout::run(&options)?,
         Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,

@@ -27,7 +27,7 @@ const WARM_CALLS: u32 = 200;
 /// Length of a round, ms.
 const ROUND_MS: u64 = 10_000;
 /// Number of rounds that a checkpoint of a super covers.
-const CHECKPOINT_ROUNDS: u64 = (raft::CHECKPOINT_DELAY.as_millis() as u64).div_ceil(ROUND_MS);
+pub(crate) const CHECKPOINT_ROUNDS: u64 = (raft::CHECKPOINT_DELAY.as_millis() as u64).div_ceil(ROUND_MS);
 
 /// Options of the benchmark.
 #[derive(Debug, Args)]

@@ -52,18 +52,18 @@ fn only_followers_with_an_invitation_join_a_closed_network() {
 /// Runs a script, in which the counters must exceed these numbers.
 fn check_script(script: Script, minimums: &[(&str, u64)]) {
     let counts = check(Options { scenario: Scenario::Scripted(script), ..Options::default() }).counts;
-    for (counter, minimum) in minimums.iter().chain(&[("working and listed", 150)]) {
+    for (counter, minimum) in minimums.iter().chain(&[("working and in the pool", 150)]) {
         assert!(counts.get(counter) > Some(minimum), "{counter}: {counts:#?}");
     }
 }
 
 #[test]
 fn blind_supers_keep_no_broken_service_in_the_pool() {
-    check_script(Script::BlindSupers, &[("failed and not listed", 3), ("rounds with an old pool", 3)]);
+    check_script(Script::BlindSupers, &[("failed and not in the pool", 3), ("rounds with an old pool", 3)]);
 }
 
 #[test]
-fn a_member_with_two_addresses_is_listed_at_the_one_that_serves() {
+fn a_member_with_two_addresses_is_published_at_the_one_that_serves() {
     check_script(Script::TwoFamilies, &[("checks refused", 10)]);
 }
 
@@ -149,7 +149,7 @@ fn the_oracle_detects_an_endless_excuse_and_an_excused_member_that_is_shown_as_u
 
 #[test]
 fn rare_cases_of_the_scripts_keep_all_invariants() {
-    // All listings move in one round; a member is displaced just after its other super has died.
+    // All places move in one round; a member is displaced just after its other super has died.
     for (script, seed) in [(Script::TwoFamilies, 21), (Script::FullSupers, 29)] {
         let options = Options { scenario: Scenario::Scripted(script), ..Options::default() };
         assert_eq!(run_seed(seed, options).violation, None, "{script:?}");
@@ -159,9 +159,9 @@ fn rare_cases_of_the_scripts_keep_all_invariants() {
 #[test]
 fn the_oracle_detects_the_faults_of_feature_level_5() {
     for (script, fault) in [
-        (Script::BlindSupers, "failed and passed nowhere, but is listed"),
-        (Script::TwoFamilies, "works, but is not listed"),
-        (Script::StoppingOrigin, "kept up with the stopped origin, but is not listed"),
+        (Script::BlindSupers, "failed and passed nowhere, but is in the pool"),
+        (Script::TwoFamilies, "works, but is not in the pool"),
+        (Script::StoppingOrigin, "kept up with the stopped origin, but is not in the pool"),
     ] {
         let options =
             Options { scenario: Scenario::Scripted(script), bug: PlantedBug::LevelFive, ..Options::default() };

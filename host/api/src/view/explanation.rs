@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use super::{
     Cause, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    ReliabilityView, RoundSummary,
+    OutageView, ReliabilityView, RoundSummary, StateView,
 };
 
 /// What was seen and decided about a member in a round, and what comes next.
@@ -70,7 +70,15 @@ pub struct Explanation {
     pub reliability: ReliabilityView,
     /// The rounds of its bans, oldest first. Each can be explained.
     pub ban_rounds: Vec<u64>,
-    /// Its current or latest incident, whichever round is explained; null if history has none.
+    /// Its last 5 outages, newest first, whichever round is explained.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub outages: Vec<OutageView>,
+    /// Its outages in the last 7 days, without maintenance.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub outages_7d: OutageSum,
+    /// Its current or latest loss of good standing, whichever round is explained; null if history has none.
     pub last_incident: Option<IncidentView>,
     /// What failed in the last settled round, or led to the member's ban, whichever round is explained; null if nothing did.
     pub cause: Option<Cause>,
@@ -187,9 +195,25 @@ pub struct OthersHit {
     pub moves: Vec<MoveView>,
 }
 
+/// Several outages of a member.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct OutageSum {
+    /// Their number.
+    pub count: u64,
+    /// The time without service, ms.
+    pub duration_ms: u64,
+}
+
 /// A member's situation after the last settled round.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Situation {
+    /// Its state for people.
+    #[serde(flatten)]
+    pub state: StateView,
+    /// Whether the active reward policy has paid any node.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub pays: bool,
     /// The last settled round.
     pub round: u64,
     /// What the supers saw in it: `served`, `failed_check`, `no_answer`, `not_seen`, or `unobserved` if nobody could look.
@@ -344,7 +368,7 @@ impl Advice {
 /// Sentences about one subject, in parts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Section {
-    /// `now`, `incident`, `seen`, `checks`, `decided`, `keys` or `uptime`.
+    /// `now`, `outages`, `seen`, `checks`, `decided`, `keys` or `uptime`.
     pub kind: Cow<'static, str>,
     /// The subject, without a time.
     pub title: String,

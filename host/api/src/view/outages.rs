@@ -1,6 +1,6 @@
 //! Outages as JSON.
 
-use kernel::base::format::{format_duration, pluralize};
+use kernel::base::format::format_duration;
 use kernel::members::outages::{Outage, OutageKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -50,13 +50,16 @@ impl OutageView {
 
     /// Time, length and cause, such as `from 2026-01-31 02:10:00Z for 5 min, it was not connected`.
     pub fn text(&self) -> String {
-        let (from, length) = (format_utc(self.from_ms), format_duration(self.duration_ms));
+        format!("from {} {}", format_utc(self.from_ms), self.course())
+    }
+
+    /// The part of [`Self::text`] that follows the time.
+    pub fn course(&self) -> String {
+        let length = format_duration(self.duration_ms);
         let time = match self.until_ms {
-            None => format!("since {from}, for {length} so far"),
-            Some(_) if self.count > 1 => {
-                format!("from {from}, {} for {length} in all", pluralize(&self.count, "time", "times"))
-            }
-            Some(_) => format!("from {from} for {length}"),
+            None => format!("until now, for {length}"),
+            Some(_) if self.count > 1 => format!("on, {} times and for {length} in all", self.count),
+            Some(_) => format!("for {length}"),
         };
         let note = match (self.maintenance, self.doubtful) {
             (true, _) => " (maintenance)",
@@ -95,7 +98,7 @@ pub struct RecentOutages {
     /// The start of the time that this covers, ms since 1970. It is later than a day ago if more than 20,000 outages
     /// have ended since.
     pub since_ms: u64,
-    /// Up to 10 groups, which are those with the most time without service. The newest comes first.
+    /// Up to 10 groups: the five largest, and those with the most time without service. The newest comes first.
     pub groups: Vec<OutageGroup>,
     /// Number of all groups.
     pub groups_total: u64,

@@ -23,7 +23,7 @@ pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what
 
 pub fn long_about() -> String {
     format!(
-        "{ABOUT}\n\nShows what failed and its cure, what comes next, the last incident and the uptime. The evidence has \
+        "{ABOUT}\n\nShows what failed and its cure, what comes next, the latest outages and the uptime. The evidence has \
          what each super saw, and which policy decided and why. With a follower's config, the command finds a super, even while \
          the follower is stopped. This works for every stored round, and for every ban while the node is known."
     )

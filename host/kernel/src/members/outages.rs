@@ -145,6 +145,9 @@ pub struct OutageRow {
     /// The index of the member's previous row.
     #[n(5)]
     pub previous: Option<LogIndex>,
+    /// When it was stored, ms since 1970. Unlike the ends of outages, these times ascend with the index.
+    #[n(6)]
+    pub stored_ms: u64,
 }
 
 /// The part of a member's outages that is in the state.
@@ -229,11 +232,11 @@ impl Outages {
         if self.surplus.is_some() && rows < OUTAGES_PER_DAY {
             self.day = day;
             self.rows = rows + 1;
-            self.store(node, member, fx);
+            self.store(node, member, now_ms, fx);
         }
     }
 
-    fn store(&mut self, node: &NodeId, member: &Member, fx: &mut Effects) {
+    fn store(&mut self, node: &NodeId, member: &Member, now_ms: u64, fx: &mut Effects) {
         let Some(outage) = self.surplus.take() else { return };
         fx.writes.push(RowWrite::Outage(Box::new(OutageRow {
             index: fx.index,
@@ -242,6 +245,7 @@ impl Outages {
             name: member.profile.name.clone(),
             outage,
             previous: self.last_row.replace(fx.index),
+            stored_ms: now_ms,
         })));
     }
 }
@@ -260,7 +264,7 @@ impl Member {
     pub(crate) fn close_outages(&self, node: &NodeId, now_ms: u64, fx: &mut Effects) {
         let Some(mut outages) = self.profile.open_outages().cloned() else { return };
         outages.end(now_ms);
-        outages.store(node, self, fx);
+        outages.store(node, self, now_ms, fx);
     }
 }
 

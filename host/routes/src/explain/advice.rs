@@ -205,7 +205,7 @@ fn history(explanation: &Explanation) -> Vec<Advice> {
     let incident = explanation.last_incident.as_ref().map(|incident| incident.round);
     let is_named = |round: &u64| *round == explanation.round || explanation.ban_rounds.contains(round);
     if let Some(round) = incident.filter(|round| !is_named(round)) {
-        all.push(see("incident", format!("Round {round} shows what led to the last incident."), round));
+        all.push(see("incident", format!("Round {round} shows why it last lost its good standing."), round));
     }
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
     if let Some(latest) = bans.clone().next() {

@@ -47,7 +47,7 @@ pub(super) fn origin(list: &ListMembership, now: &Situation) -> Vec<Sentence> {
     } else {
         format!("It is on the list \"{}\" and runs no follower, so only the checks of its service count.", list.name)
     })];
-    if now.owner.is_none() && !list.dropped {
+    if now.pays && now.owner.is_none() && !list.dropped {
         text.push("It earns nothing until its owner claims it.".into());
     }
     text
@@ -86,7 +86,9 @@ pub(super) fn why_unpaid(explanation: &Explanation, background: &Background) -> 
         return None;
     }
     let has_reason = explanation.reward_policy.as_ref().is_some_and(|part| part.reason.is_some());
-    if explanation.now.owner.is_none() {
+    if explanation.now.owner.is_none() && !explanation.now.pays {
+        Some("The node got 0 points.".into())
+    } else if explanation.now.owner.is_none() {
         Some("The node got 0 points, because its owner had not claimed it.".into())
     } else if !has_reason && explanation.round < explanation.now.round {
         // History does not say when the node was claimed.
@@ -110,11 +112,13 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
     }
     let mut all = Vec::from_iter(cure(explanation, background));
     if now.owner.is_none() {
-        let text = "To earn points, create an owner key, and serve its public key as the file \
-                    /.well-known/pingward-owner on the node's host.";
+        let purpose = if now.pays { "earn points" } else { "declare maintenance or object to decisions" };
+        let text = format!(
+            "To {purpose}, create an owner key, and serve its public key as the file /.well-known/pingward-owner on \
+             the node's host."
+        );
         all.push(step("unclaimed", text, Some("key new owner.key".into())));
-        let text =
-            "Then ask the operator to verify that file with this command. The node needs no follower to be paid.";
+        let text = "Then ask the operator to verify that file with this command. The node needs no follower.";
         all.push(step("verify", text, Some(format!("nodes verify {} --api URL", label(None, &explanation.node)))));
     }
     all

@@ -15,7 +15,7 @@ use kernel::settlement::judge::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::stored::RecentRound;
-use super::{Background, checks, facts, listed, situation};
+use super::{Background, checks, facts, listed, outages, situation};
 
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
@@ -44,7 +44,7 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     }
     let summary = [
         ("now", "Now".into(), None, situation::now(explanation, background)),
-        ("incident", "Last incident".into(), None, situation::incident(explanation)),
+        ("outages", "Outages".into(), None, outages::sentences(explanation)),
         ("uptime", "Uptime".into(), None, uptime),
     ];
     let details = [
@@ -66,8 +66,7 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
 fn quotes_a_share(explanation: &Explanation) -> bool {
     let policies = explanation.ban_policy.iter().chain(&explanation.reward_policy).map(|part| &part.reason);
     let moves = explanation.moves.iter().map(|moved| &moved.reason);
-    let incident = explanation.incident.iter().map(|incident| &incident.reason);
-    let mut reasons = policies.chain(moves).chain(incident).chain([&explanation.now.reason]).flatten();
+    let mut reasons = policies.chain(moves).chain([&explanation.now.reason]).flatten();
     reasons.any(|reason| reason.contains('%') || reason.contains("uptime"))
 }
 

@@ -1,8 +1,8 @@
-//! A member's present situation and its last incident in sentences.
+//! A member's present situation in sentences.
 
 use api::notify::without_standing;
 use api::view::explanation::{Explanation, Situation};
-use api::view::{FormerKey, IncidentView, KeyView};
+use api::view::{FormerKey, KeyView, StateView};
 use kernel::Standing;
 use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::round::blame::ExcuseKind;
@@ -35,10 +35,15 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
             expelled = expelled.text(" at ").time(*ms);
         }
         let effect = if now.list.is_some() { "No super checks it any more." } else { "Its key cannot connect again." };
-        let consequence = format!("{effect} Its earned points can still be claimed.");
-        return vec![expelled.text(because(reason.as_ref())), consequence.into()];
+        let points = if now.pays || background.has_points { " Its earned points can still be claimed." } else { "" };
+        let consequence = format!("{effect}{points}");
+        return [expelled.text(because(reason.as_ref())), consequence.into()]
+            .into_iter()
+            .chain(state(&now.state))
+            .collect();
     }
     let mut text = facts::opening(&name, explanation, background);
+    text.extend(state(&now.state));
     let standing = standing_because(&now.standing, now.reason.as_ref());
     if background.standing == Standing::Good && facts::names_excuse(now, background) {
         text.push(format!("Meanwhile, {name} stays {standing}").into());
@@ -145,22 +150,12 @@ fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
     text
 }
 
-/// The last incident, unless the present standing is all there is to say about it.
-pub(super) fn incident(explanation: &Explanation) -> Vec<Sentence> {
-    let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing != explanation.now.standing);
-    let Some(IncidentView { standing, reason, round, time_ms, by_operator, began_ms, ended_ms }) = incident else {
-        return Vec::new();
-    };
-    let change = if *by_operator {
-        format!(", an operator {standing} the node{}", because(reason.as_ref()))
-    } else {
-        format!(", in round {round}, the node was {}", standing_because(standing, reason.as_ref()))
-    };
-    let end = ended_ms.map(|ms| {
-        let length = format_duration(ms.saturating_sub(*began_ms));
-        Sentence::from("It was in good standing again at ").time(ms).text(format!(". The incident lasted {length}."))
-    });
-    [Sentence::from("At ").time(*time_ms).text(change)].into_iter().chain(end).collect()
+fn state(view: &StateView) -> Option<Sentence> {
+    let start = Sentence::from(format!("Its state is {}", view.state?));
+    Some(match view.state_since_ms {
+        Some(ms) => start.text(", since ").time(ms).text("."),
+        None => start.text("."),
+    })
 }
 
 pub(super) fn keys(now: &Situation) -> Vec<Sentence> {

@@ -184,7 +184,8 @@ impl Run {
         let incident = explanation.last_incident.as_ref();
         assert_eq!(incident.map(|incident| incident.standing.as_ref()), worst.map(Standing::name), "{text}");
         let is_over = worst.is_some() && standings.last() == Some(&Standing::Good);
-        self.expect(text, "It was in good standing again", is_over);
+        assert_eq!(incident.is_some_and(|incident| incident.ended_ms.is_some()), is_over, "{text}");
+        self.expect(text, " until now, for ", self.cluster.state.members[node].lasting_outage().is_some());
     }
 
     fn note_standings(&mut self) {

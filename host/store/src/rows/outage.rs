@@ -55,7 +55,7 @@ fn write_within(transaction: &WriteTransaction, writes: &[RowWrite], max_rows: u
         let oldest = table.first().map_err(disk_error)?.map(|(key, row)| decode_row(key.value(), row.value()));
         let Some(oldest) = oldest.transpose()? else { break };
         // A date in the future, from a wrong clock, must not keep all later rows.
-        let is_expired = days_ms.as_ref().zip(oldest.outage.until_ms).is_some_and(|(days, end)| !days.contains(&end));
+        let is_expired = days_ms.as_ref().is_some_and(|days| !days.contains(&oldest.stored_ms));
         if !is_expired && table.len().map_err(disk_error)? <= max_rows {
             break;
         }
@@ -65,7 +65,7 @@ fn write_within(transaction: &WriteTransaction, writes: &[RowWrite], max_rows: u
 }
 
 fn decode_row(key: &[u8], row: &[u8]) -> Result<OutageRow, StoreError> {
-    decode(TABLE, std::fmt::from_fn(|f| f.write_str(&hex(key))), row)
+    decode(TABLE, hex(key), row)
 }
 
 impl Store {
@@ -110,5 +110,79 @@ impl Store {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::members::outages::{Outage, OutageCause, OutageKind};
+    use kernel::{FeatureLevel, Meta, RoundId, RoundRecord};
+
+    use super::*;
+    use crate::rows::day::DAY_MS;
+    use crate::rows::pack::Packer;
+    use crate::rows::{check, round};
+    use crate::tests::draw::Draw;
+    use crate::{Disk, PRESENCE_DAYS, commit};
+
+    fn any(draw: &mut Draw) -> OutageRow {
+        let cause = draw.maybe(|draw| OutageCause::FailedCheck { text: draw.text(), timed_reason: draw.maybe(|_| 3) });
+        let outage = Outage {
+            round: RoundId(draw.number()),
+            from_ms: draw.number(),
+            until_ms: Some(draw.number()),
+            kind: draw.one_of(&[OutageKind::Down, OutageKind::Doubtful, OutageKind::Maintenance]),
+            cause: cause.unwrap_or(OutageCause::Stopped),
+            has_never_served: draw.coin(),
+            count: draw.number() as u32,
+            between_ms: draw.number(),
+        };
+        OutageRow {
+            index: LogIndex(draw.number()),
+            number: MemberNumber(7),
+            node: draw.node(),
+            name: draw.text(),
+            outage,
+            previous: draw.maybe(|draw| LogIndex(draw.number())),
+            stored_ms: draw.number(),
+        }
+    }
+
+    #[test]
+    fn rows_round_trip() {
+        check::round_trip(any, |row| encode(TABLE, row), |bytes| decode_row(&[], bytes), "0000000000000000");
+    }
+
+    #[test]
+    fn outages_stay_as_long_as_the_days_and_within_their_limit() {
+        for (max_rows, expected) in [(MAX_ROWS, PRESENCE_DAYS), (5, 5)] {
+            let store = Store::open(&Disk::memory(), 0).unwrap();
+            let transaction = commit::begin(&store.database).unwrap();
+            let (draw, packer) = (&mut Draw::new(1), &mut Packer::new());
+            for day in 1..=100 {
+                let now_ms = day * DAY_MS;
+                let record =
+                    RoundRecord { round: RoundId(day), now_ms, members: Vec::new(), ..round::tests::any(draw) };
+                let row = OutageRow {
+                    index: LogIndex(day),
+                    previous: Some(LogIndex(day - 1)),
+                    stored_ms: now_ms,
+                    ..any(draw)
+                };
+                let meta = Meta { level: FeatureLevel::NEWEST, ..Meta::default() };
+                let writes =
+                    [RowWrite::Outage(row.into()), RowWrite::Round(record.into()), RowWrite::Meta(meta.into())];
+                presence::add_rounds(&transaction, packer, &writes).unwrap();
+                write_within(&transaction, &writes, max_rows).unwrap();
+            }
+            transaction.commit().unwrap();
+            let mut days = Vec::new();
+            let mut visit = |row: OutageRow| {
+                days.push(row.index.0);
+                ControlFlow::Continue(())
+            };
+            store.follow_outages(OutageKey { index: LogIndex(100), number: MemberNumber(7) }, &mut visit).unwrap();
+            assert_eq!(days, Vec::from_iter((101 - expected..=100).rev()));
+        }
     }
 }

@@ -295,6 +295,29 @@ impl Store {
         }
         Ok(days)
     }
+
+    /// The sums of [`Store::member_presence_days`] from `first_day` on, for each of these members. It reads each block once.
+    pub fn member_presence_totals(
+        &self,
+        members: &BTreeMap<MemberNumber, RangeInclusive<RoundId>>,
+        first_day: u64,
+    ) -> Result<BTreeMap<MemberNumber, ConditionCounts>, StoreError> {
+        let reader = self.reader()?;
+        let blocks = reader.open_table(MEMBER_PRESENCE).map_err(disk_error)?;
+        let mut totals: Vec<_> = members.keys().map(|member| (*member, ConditionCounts::default())).collect();
+        for day in read_days(&reader)?.iter().filter(|day| day.day >= first_day) {
+            let (mut block, mut read_key) = (Block::default(), None);
+            for ((member, total), expected) in totals.iter_mut().zip(members.values()) {
+                let key = block_key(day.day, *member);
+                if read_key != Some(key) {
+                    block = Block::read(&blocks, key)?;
+                    read_key = Some(key);
+                }
+                total.add_all(&block.sums(*member, day, expected));
+            }
+        }
+        Ok(totals.into_iter().collect())
+    }
 }
 
 fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {

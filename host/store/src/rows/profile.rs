@@ -112,6 +112,7 @@ mod tests {
             list_entry: None,
             labels: None,
             outages: None,
+            restriction_changed_ms: None,
         }
     }
 

@@ -11,6 +11,7 @@ use kernel::round::facts::{Condition, ConditionCounts, RoundFacts};
 use kernel::{MemberNumber, RoundRecord};
 
 use super::Exchange;
+use super::outages::Truth;
 use crate::Micros;
 use crate::world::World;
 
@@ -82,6 +83,8 @@ impl World {
                 let name = self.name_of(at);
                 self.oracle.report_violation(format!("{name} {problem}, but is shown as {condition} in round {round}"));
             }
+            let truth = Truth { has_fault: is_dead || is_broken, is_healthy, condition, is_excused: excuse.is_some() };
+            self.check_outage(at, round, truth);
         }
         if network != recorded.network {
             let shown = recorded.network;

@@ -11,6 +11,7 @@ mod followers;
 mod keys;
 mod list;
 mod liveness;
+mod outages;
 mod payouts;
 mod pool;
 mod rounds;
@@ -75,6 +76,7 @@ pub struct Oracle {
     pub(crate) pool: pool::PoolHistory,
     pub(crate) strikes: strikes::StrikeHistory,
     conditions: conditions::ConditionHistory,
+    outages: outages::OutageHistory,
     /// Number of current faults of supers.
     pub(crate) active_faults: u32,
     /// Time when a fault of a super last began or ended.

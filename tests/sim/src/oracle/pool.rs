@@ -1,11 +1,11 @@
 //! The promises to the pool's consumers, judged by the exchanges that really took place:
 //!
-//! - An endpoint is listed as current only if it has passed lately and since the last outage of the supers, and not
+//! - An endpoint is in the pool as current only if it has passed lately and since the last outage of the supers, and not
 //!   after a round in which it only failed.
 //! - A service that does not reply never stays while another one replies.
-//! - While the origin is stopped, the mirrors that kept up stay listed.
-//! - A member that works is listed as current. It has to wait only after failures that the others did not share.
-//! - A name is listed with the address at which it passed, and a dropped row is not listed.
+//! - While the origin is stopped, the mirrors that kept up stay in the pool.
+//! - A member that works is in the pool as current. It has to wait only after failures that the others did not share.
+//! - A name is in the pool with the address at which it passed, and a dropped row is not in the pool.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ use crate::raft::Id;
 use crate::world::World;
 use crate::{MS, Micros};
 
-/// A listed endpoint has passed in one of this many last rounds.
+/// An endpoint of the pool has passed in one of this many last rounds.
 const LATELY_ROUNDS: u64 = 4;
-/// Number of rounds in which a member must pass before it is listed, because those that are open when its endpoint
+/// Number of rounds in which a member must pass before it is in the pool, because those that are open when its endpoint
 /// changes do not count.
 const ENTRY_ROUNDS: u64 = 3;
 /// The longest wait for a member that has failed several times, in rounds with a pass.
@@ -79,8 +79,8 @@ struct ServiceRecord {
     passed_us: Micros,
     /// Number of rounds in which it was healthy and passed, since it last failed or had a fault.
     working_rounds: u64,
-    /// Whether it was listed after the last settlement.
-    was_listed: bool,
+    /// Whether it was in the pool after the last settlement.
+    was_in_pool: bool,
 }
 
 impl ServiceRecord {
@@ -120,7 +120,7 @@ impl World {
         let state = &self.oracle.state;
         let is_old = state.old_pool().is_some();
         // For each member in the pool, whether it is marked as old.
-        let listed: BTreeMap<usize, bool> =
+        let pooled: BTreeMap<usize, bool> =
             state.pool().iter().map(|entry| (self.oracle.members[entry.node], entry.is_old)).collect();
         let nobody_replied = !exchanges.iter().any(Exchange::has_reply);
         let has_reply =
@@ -131,9 +131,9 @@ impl World {
         if is_old {
             self.count("rounds with an old pool");
         }
-        if is_old != listed.values().any(|is_old| *is_old) && self.oracle.state.has_level(FeatureLevel::SEVEN) {
+        if is_old != pooled.values().any(|is_old| *is_old) && self.oracle.state.has_level(FeatureLevel::SEVEN) {
             let violation =
-                format!("after round {round}, the pool (old: {is_old}) contradicts its entries: {listed:?}");
+                format!("after round {round}, the pool (old: {is_old}) contradicts its entries: {pooled:?}");
             self.oracle.report_violation(violation);
         }
         for at in 0..self.member_count() {
@@ -170,27 +170,27 @@ impl World {
                 record.working_rounds = 0;
             }
             record.working_rounds += u64::from(works);
-            let is_listed = listed.contains_key(&at);
-            let is_current = listed.get(&at) == Some(&false);
-            let was_listed = std::mem::replace(&mut record.was_listed, is_listed);
+            let is_in_pool = pooled.contains_key(&at);
+            let is_current = pooled.get(&at) == Some(&false);
+            let was_in_pool = std::mem::replace(&mut record.was_in_pool, is_in_pool);
             let is_due = works && is_available && record.has_waited();
-            let has_kept_up = is_origin_stopped && was_listed && is_available;
+            let has_kept_up = is_origin_stopped && was_in_pool && is_available;
             let is_unchecked = nobody_replied && failures().all(|exchange| is_shared(exchange, exchanges));
             let lacks_new_pass = record.passed_us < outage_us && outage_us < opened_us;
 
             let problem = if must_leave && is_current {
-                Some("failed and passed nowhere, but is listed as current")
-            } else if must_leave && is_listed && is_lone {
-                Some("failed alone, but is listed")
-            } else if must_leave && is_listed && has_reply && !own().any(Exchange::has_reply) {
-                Some("does not reply, but is listed while another one replies")
+                Some("failed and passed nowhere, but is in the pool as current")
+            } else if must_leave && is_in_pool && is_lone {
+                Some("failed alone, but is in the pool")
+            } else if must_leave && is_in_pool && has_reply && !own().any(Exchange::has_reply) {
+                Some("does not reply, but is in the pool while another one replies")
             } else if lacks_new_pass && is_current {
-                Some("has not passed since the outage of the supers, but is listed as current")
-            } else if has_kept_up && !is_listed {
-                Some("kept up with the stopped origin, but is not listed")
+                Some("has not passed since the outage of the supers, but is in the pool as current")
+            } else if has_kept_up && !is_in_pool {
+                Some("kept up with the stopped origin, but is not in the pool")
             } else if is_due && !is_current {
-                Some("works, but is not listed as current")
-            } else if is_unchecked && was_listed && is_available && !is_listed {
+                Some("works, but is not in the pool as current")
+            } else if is_unchecked && was_in_pool && is_available && !is_in_pool {
                 Some("has left the pool, although nobody could be checked")
             } else {
                 None
@@ -200,19 +200,19 @@ impl World {
                 self.oracle.report_violation(format!("after round {round}, the service of {name} {problem}"));
             }
             if is_due {
-                self.count("working and listed");
-            } else if has_failed && !is_listed {
-                self.count("failed and not listed");
+                self.count("working and in the pool");
+            } else if has_failed && !is_in_pool {
+                self.count("failed and not in the pool");
             } else if has_failed && has_kept_up {
-                self.count("behind a stopped origin and listed");
-            } else if lacks_new_pass && is_listed {
-                self.count("listed as old after an outage");
+                self.count("behind a stopped origin and in the pool");
+            } else if lacks_new_pass && is_in_pool {
+                self.count("in the pool as old after an outage");
             }
         }
-        self.log_event(|_| format!("pool, with true for old entries: {listed:?}"));
+        self.log_event(|_| format!("pool, with true for old entries: {pooled:?}"));
     }
 
-    /// Checks that each listed endpoint has passed lately, and belongs there. Any command can change the pool, such as a
+    /// Checks that each endpoint of the pool has passed lately, and belongs there. Any command can change the pool, such as a
     /// join from another address.
     pub(super) fn check_endpoints(&mut self) {
         let oracle = &self.oracle;
@@ -233,7 +233,7 @@ impl World {
             Some((entry.endpoint, problem))
         });
         if let Some((endpoint, problem)) = wrong {
-            self.oracle.report_violation(format!("after round {settled}, {endpoint} is listed {problem}"));
+            self.oracle.report_violation(format!("after round {settled}, {endpoint} is in the pool {problem}"));
         }
     }
 

@@ -69,7 +69,7 @@ fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
     assert_no_violation(&all, "--services ");
     let faults = ["broken origins", "wrong checks", "supers without route", "clock jumps"].map(|name| (name, 5));
     assert_counts(&all, &faults);
-    assert_counts(&all, &[("checks timed out", 500), ("failures excused", 50), ("failed and not listed", 500)]);
+    assert_counts(&all, &[("checks timed out", 500), ("failures excused", 50), ("failed and not in the pool", 500)]);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn every_script_keeps_all_invariants() {
             for supers in [1, 3] {
                 let all = run_seeds(0..seeds, Options { scenario, members, supers, ..Options::default() }, |_| false);
                 assert_no_violation(&all, &format!("{flag} --members {members} --supers {supers} "));
-                assert_counts(&all, &[("working and listed", 5 * seeds * members as u64)]);
+                assert_counts(&all, &[("working and in the pool", 5 * seeds * members as u64)]);
             }
         }
     }

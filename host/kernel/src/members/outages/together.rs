@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 
 use crate::RoundId;
 
-/// Groups items by their first rounds, the largest group first.
+/// Groups items by their first rounds.
 ///
 /// Members are observed at different moments of a round, so one fault shows in two rounds. In a large network, somebody
 /// fails in every round. So the busiest round takes its two neighbours, and no group grows further.
@@ -24,7 +24,6 @@ pub fn group<T>(items: impl IntoIterator<Item = T>, round_of: impl Fn(&T) -> Rou
             groups.push(near.filter_map(|round| by_round.remove(&round)).flatten().collect());
         }
     }
-    groups.sort_by_key(|group| Reverse(group.len()));
     groups
 }
 

@@ -86,9 +86,9 @@ async fn a_warning_stays_visible_after_the_recovery() {
     });
     assert_eq!((&recovered["round"], &recovered["last_incident"]), (&json!(5), &expected));
     assert_eq!((causes(&recovered), &recovered["advice"][0]["round"]), (vec!["incident"], &json!(3)));
-    assert_says(&recovered, &["in round 3, the node was warned: \"missed\".", "It was in good standing again at"]);
+    assert_says(&recovered, &["It had 1 outage in the last 7 days", " for 10 s, it ", "Its state is up, since"]);
     let section = &recovered["sections"][1];
-    assert_eq!((&section["kind"], &section["sentences"][0][1]["time_ms"]), (&json!("incident"), time_of("warned")));
+    assert_eq!((&section["kind"], &section["sentences"][1][1]["time_ms"]), (&json!("outages"), &json!(start_ms)));
     assert_eq!(rig.read(&path(2, "")).await["last_incident"], Value::Null);
 }
 

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::explain::{assert_says, causes, sentences};
 use super::rig::{Rig, key};
 
-fn node(host: &str) -> NodeId {
+pub(super) fn node(host: &str) -> NodeId {
     key_of("mirrors", host)
 }
 
@@ -32,7 +32,7 @@ async fn with_list() -> Rig {
 }
 
 /// Like [`with_list`], but checks are observed, and all have passed except `c.org`.
-async fn with_checked_list() -> Rig {
+pub(super) async fn with_checked_list() -> Rig {
     let mut rig = with_list().await;
     let (reasons, transport) = (vec!["answered {number}".into()], Some(Transport::Http));
     rig.install(Slot::Check, "{}", Description { name: "web".into(), reasons, transport, ..Description::default() })
@@ -44,7 +44,7 @@ async fn with_checked_list() -> Rig {
     rig
 }
 
-async fn sync(rig: &Rig, hosts: &[&str]) {
+pub(super) async fn sync(rig: &Rig, hosts: &[&str]) {
     let row = |host: &&str| InputRow { url: format!("http://{host}"), id: None, labels: Vec::new() };
     let rows: Vec<InputRow> = hosts.iter().map(row).collect();
     for part in rig.group.read(|state| state.plan_sync("mirrors", prepare(&rows)).unwrap().parts()) {
@@ -53,7 +53,7 @@ async fn sync(rig: &Rig, hosts: &[&str]) {
 }
 
 /// Settles a round without pings, in which these hosts fail their checks.
-async fn settle(rig: &mut Rig, failing: &[&str]) {
+pub(super) async fn settle(rig: &mut Rig, failing: &[&str]) {
     rig.settle_with(&[], rig.group.now_ms(), |report, state| {
         let (mode, len) = (state.check_mode(), state.queue.len());
         let (mut columns, mut confirmed, mut excuses) = (CheckColumns::unchecked(len), Bits::zeros(len), Vec::new());
@@ -122,12 +122,12 @@ async fn an_explanation_names_the_list_the_missing_checks_and_the_way_to_claim()
             "No super checks a.org, because checks are off in this network.",
             "It is on the list \"mirrors\"",
             "Its endpoint is http://a.org.",
-            "It earns nothing until its owner claims it.",
             "/.well-known/pingward-owner",
             &format!("Run `pingward nodes verify {} --api URL`.", node("a.org").short()),
-            "The node got 0 points, because its owner had not claimed it.",
+            "The node got 0 points.",
         ],
     );
+    assert!(!sentences(&explanation).concat().contains("earn"), "nobody is paid yet");
     assert_eq!(causes(&explanation), ["checks_off", "unclaimed", "verify"]);
     assert_eq!(explanation["now"]["list"], json!({ "name": "mirrors", "id": "a.org", "dropped": false }));
     assert_eq!(explanation["seen"]["supers"], json!([]));
@@ -148,6 +148,8 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
     assert!(badge(&rig, "a.org").await.contains("<title>a.org; up; "));
 
     rig.decide(Operation::VerifyOwner { node: node("a.org"), owner: key(50).id() }).await;
+    settle(&mut rig, &["c.org"]).await;
+    assert_says(&explain(&rig, "b.org").await, &["It earns nothing until its owner claims it.", "To earn points,"]);
     for _ in 0..3 {
         settle(&mut rig, &["a.org", "b.org", "c.org"]).await;
     }
@@ -157,6 +159,7 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
         &claimed,
         &[
             "a.org is suspended",
+            ", it failed its check: answered 404.",
             "It is checked, but gets neither traffic nor pay",
             "serves a ban as a suspension",
             "The ban ends after round",

@@ -1,0 +1,49 @@
+//! A member's latest outages, and their sentences.
+
+use api::period::Period;
+use api::view::OutageView;
+use api::view::explanation::{Explanation, OutageSum};
+use kernel::base::format::{format_duration, pluralize};
+use kernel::members::outages::OutageKind;
+use store::{Store, StoreError};
+
+use super::spans::Sentence;
+use crate::outages::read::OutageReader;
+
+const LATEST: usize = 5;
+const WEEK_MS: u64 = 7 * 24 * 3_600_000;
+/// More than a member can have in a week.
+const MAX_IN_WEEK: usize = 1_000;
+
+/// The latest outages, newest first, and the sum of the last week. Blocks the thread.
+pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageView>, OutageSum), StoreError> {
+    let now_ms = reader.now_ms;
+    let week = Period { from_ms: now_ms.saturating_sub(WEEK_MS), ..Period::ALL };
+    let mut sum = OutageSum::default();
+    for row in reader.page(store, week, None, MAX_IN_WEEK)?.items {
+        if row.outage.kind != OutageKind::Maintenance {
+            let in_week_ms = row.outage.until_ms.unwrap_or(now_ms).saturating_sub(week.from_ms);
+            sum.count += u64::from(row.outage.count);
+            sum.duration_ms += row.outage.duration_ms(now_ms).min(in_week_ms);
+        }
+    }
+    let latest = reader.page(store, Period::ALL, None, LATEST)?.items;
+    Ok((latest.iter().rev().map(|row| OutageView::of(&row.outage, now_ms)).collect(), sum))
+}
+
+pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
+    if explanation.outages.is_empty() {
+        return Vec::new();
+    }
+    let sum = match explanation.outages_7d {
+        OutageSum { count: 0, .. } => "It had no unplanned outage in the last 7 days.".into(),
+        OutageSum { count, duration_ms } => format!(
+            "It had {} in the last 7 days, and did not serve for {}.",
+            pluralize(&count, "outage", "outages"),
+            format_duration(duration_ms)
+        ),
+    };
+    let sentence =
+        |outage: &OutageView| Sentence::from("From ").time(outage.from_ms).text(format!(" {}.", outage.course()));
+    [Sentence::from(sum)].into_iter().chain(explanation.outages.iter().map(sentence)).collect()
+}
