@@ -220,7 +220,7 @@ impl NodeView {
             node: node.to_string(),
             name: non_empty(&profile.name),
             role: Role::Follower.name().into(),
-            state: StateView::of(node, member, observation.checks.as_ref(), observation.in_pool, state),
+            state: StateView::of(node, member, observation.checks.as_ref(), state),
             ip: shows_source.then(|| format_ip(&profile.ip)),
             port: shows_source.then_some(profile.port),
             list: ListMembership::of(member),

@@ -12,7 +12,7 @@ use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Cause, CauseKind, MemberChecks, non_empty};
+use super::{Cause, CauseKind, MemberChecks, NodeView, non_empty};
 use crate::notify::after_standing;
 
 kernel::named_enum! {
@@ -52,7 +52,7 @@ kernel::named_enum! {
 
 impl NodeState {
     /// The state of a member. [`StateView::of`] adds the cause and the beginning.
-    pub fn of(node: &NodeId, member: &Member, in_pool: bool, cluster: &State) -> Self {
+    pub fn of(node: &NodeId, member: &Member, cluster: &State) -> Self {
         if cluster.check_key(node) == Err(AdmissionError::Expelled) {
             return Self::Expelled;
         }
@@ -72,14 +72,37 @@ impl NodeState {
         let expects_traffic = || cluster.running_check().is_some() && member.profile.service.is_some();
         match cluster.facts_of(member).condition {
             Condition::Up if member.hot.standing == Standing::Suspended => Self::Suspended,
-            Condition::Up if !in_pool && expects_traffic() => Self::NoTraffic,
+            Condition::Up if expects_traffic() && !cluster.is_in_pool(member) => Self::NoTraffic,
+            // A listed member cannot stay away: it returns to the queue with the next settlement.
+            Condition::Out if member.is_listed() => Self::Unknown,
+            condition => Self::of_condition(condition),
+        }
+    }
+
+    /// The state in an answer. A super of an earlier release sends none, so its other fields give the nearest one.
+    pub fn of_view(view: &NodeView) -> Option<Self> {
+        if view.state.state.is_some() {
+            return view.state.state;
+        }
+        let flags = [
+            (view.expelled, Self::Expelled),
+            (view.retired, Self::Retired),
+            (view.list.as_ref().is_some_and(|list| list.dropped), Self::Dropped),
+            (view.outdated.is_some(), Self::Outdated),
+        ];
+        if let Some((_, state)) = flags.into_iter().find(|(is_set, _)| *is_set) {
+            return Some(state);
+        }
+        Condition::parse(view.condition.as_deref()?).map(Self::of_condition)
+    }
+
+    const fn of_condition(condition: Condition) -> Self {
+        match condition {
             Condition::Up => Self::Up,
             Condition::Down => Self::Down,
             Condition::Doubtful => Self::Doubtful,
             Condition::Maintenance => Self::Maintenance,
             Condition::Unobserved => Self::Unknown,
-            // A listed member cannot stay away: it returns to the queue with the next settlement.
-            Condition::Out if member.is_listed() => Self::Unknown,
             Condition::Out => Self::Absent,
         }
     }
@@ -136,8 +159,8 @@ pub struct StateView {
 
 impl StateView {
     /// Describes a member. `checks` are its latest ones, if this super has them.
-    pub fn of(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, in_pool: bool, cluster: &State) -> Self {
-        let state = NodeState::of(node, member, in_pool, cluster);
+    pub fn of(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, cluster: &State) -> Self {
+        let state = NodeState::of(node, member, cluster);
         let subject = Subject { node, member, checks, cluster };
         Self { state: Some(state), state_cause: subject.cause(state), state_since_ms: subject.since_ms(state) }
     }
@@ -145,7 +168,7 @@ impl StateView {
     /// The state that a super sends to a follower; `None` if the node is no member.
     pub fn report(node: &NodeId, checked: Option<&CheckedRound>, cluster: &State) -> Option<StateReport> {
         let member = cluster.members.get(node)?;
-        let state = NodeState::of(node, member, cluster.is_in_pool(member), cluster);
+        let state = NodeState::of(node, member, cluster);
         // This runs for every follower in every round, and only a cause needs the checks.
         let checked = checked.filter(|_| state != NodeState::Up);
         let checks = checked.and_then(|checked| MemberChecks::latest(node, checked, cluster));

@@ -111,7 +111,7 @@ impl PoolWatch {
                 (true, None) => "yes".into(),
                 (true, Some(reason)) => format!("yes, but {reason}"),
                 (false, Some(reason)) => format!("no: {reason}"),
-                (false, None) => match StateView::of(node, member, None, false, state).state_cause {
+                (false, None) => match StateView::of(node, member, None, state).state_cause {
                     Some(cause) => format!("no: {cause}"),
                     None => "no".into(),
                 },

@@ -3,7 +3,7 @@
 mod remove;
 mod set;
 
-use api::view::{self, NodeDetail, NodeView, UptimeShare};
+use api::view::{self, NodeDetail, NodeState, NodeView, UptimeShare};
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
 use kernel::members::list::is_member_name;
@@ -33,7 +33,7 @@ const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to claim 
   pingward nodes --role validator
   pingward nodes --list mirrors --label country=DE
   pingward nodes --sort=-joined_round
-  pingward nodes --sort best
+  pingward nodes --sort=-down_6h_percent
   pingward nodes set follower-1 --class 2
   pingward nodes remove --absent-for 7d --dry-run"
 )]
@@ -69,7 +69,7 @@ pub struct Nodes {
     /// Show only nodes with this label; if you repeat the option, all must match
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<LabelFilter>,
-    /// Sort by a field such as best, name or down_6h_percent; with a `-` before it, in reverse
+    /// Sort by a field such as name, failures_7d or down_6h_percent; with a `-` before it, in reverse
     #[arg(long, value_name = "FIELD", allow_hyphen_values = true, value_parser = sort_field)]
     sort: Option<String>,
     #[command(subcommand)]
@@ -182,9 +182,8 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
     sorted_nodes_text(nodes, None)
 }
 
-/// A super of an earlier release sends no state, but perhaps the condition of the last round.
 fn state_word(node: &NodeView) -> Option<String> {
-    node.state.state.map(|state| state.to_string()).or_else(|| node.condition.as_deref().map(String::from))
+    NodeState::of_view(node).map(|state| state.to_string())
 }
 
 /// The API gives a node from a list the role `follower`, although it runs none.
@@ -194,11 +193,7 @@ fn role_text(node: &NodeView) -> String {
 
 fn standing_text(node: &NodeView) -> String {
     let standing = node.standing.as_deref().unwrap_or_default();
-    let is_hidden = match node.state.state {
-        Some(state) => state.hides_standing(standing, node.last_served_ms.is_some()),
-        None => node.expelled || node.retired || node.outdated.is_some(),
-    };
-    if is_hidden {
+    if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
         return NONE.into();
     }
     if node.ban_ended { "ban ended".into() } else { field(&node.standing) }
@@ -343,7 +338,7 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::view::{NodeState, StateView};
+    use api::view::StateView;
 
     use super::*;
     use crate::text::testing::{KEY, check};
@@ -442,7 +437,7 @@ a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
     #[test]
     fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
         let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
-        let table = nodes_text(&[NodeView { state: in_state(NodeState::Outdated), ..node.clone() }]);
+        let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
         assert!(text.contains("the node has protocol 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
@@ -453,7 +448,7 @@ a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
         let never = NodeView { state: in_state(NodeState::Down), ..follower() };
         let expelled = NodeView { condition: Some("out".into()), expelled: true, ..follower() };
         let table = nodes_text(&[never, expelled]);
-        assert!(table.contains(" down ") && table.contains(" out ") && !table.contains("good"), "{table}");
+        assert!(table.contains(" down ") && table.contains(" expelled ") && !table.contains("good"), "{table}");
     }
 
     #[test]

@@ -42,13 +42,11 @@ pub async fn node_badge(
     PathParam(node): PathParam<NodeId>,
 ) -> Result<impl IntoResponse, Problem> {
     let (has_leader, now_ms) = leader_and_time(&app.part);
-    let pool = app.caches.pool.clone();
     let member = app.read(Freshness::LOCAL, move |state| {
         let node = state.latest_key(&node);
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
         let is_current = own_trouble(state, has_leader, now_ms).is_none();
-        let in_pool = pool.of(state).contains(&node);
-        let shown = if is_current { NodeState::of(&node, member, in_pool, state) } else { NodeState::Unknown };
+        let shown = if is_current { NodeState::of(&node, member, state) } else { NodeState::Unknown };
         // A name has no character that XML interprets.
         let name = if is_member_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
         Ok::<_, Problem>((node, name, shown))

@@ -54,8 +54,7 @@ list_query! {
         pub connected: Option<bool>,
         /// The same as `connected`.
         pub open: Option<bool>,
-        /// Sort by `best`, which lists working members first, and among equals those with the higher
-        /// `uptime_month_percent`. Or by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
+        /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
         /// field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
         /// reverses the order: `-connected` lists connected nodes first. Nodes without a value come last. The default
         /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
@@ -180,7 +179,7 @@ impl NodesQuery {
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
-        let state_code = || member.map(|member| observations.state_of(node, member, state).code());
+        let state_code = || member.map(|member| NodeState::of(node, member, state).code());
         self.name.as_ref().is_none_or(|wanted| wanted == row.name() && !wanted.is_empty())
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
             && self.owner.is_none_or(|wanted| owner == Some(wanted.0))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::problem::Problem;
-use api::view::{MemberChecks, NodeObservation, NodeState, OtherNode};
+use api::view::{MemberChecks, NodeObservation, OtherNode};
 use config::Role;
 use kernel::NodeId;
 use kernel::State as Cluster;
@@ -101,10 +101,6 @@ impl Observations {
             in_pool: false,
             checks: None,
         }
-    }
-
-    pub fn state_of(&self, node: &NodeId, member: &Member, state: &Cluster) -> NodeState {
-        NodeState::of(node, member, self.pool.of(state).contains(node), state)
     }
 
     /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.

@@ -1,7 +1,7 @@
 //! Orders of the list of nodes other than that of the public keys.
 
 use api::problem::Problem;
-use api::view::{NodeState, last_answer_ms};
+use api::view::last_answer_ms;
 use kernel::NodeId;
 use kernel::State as Cluster;
 
@@ -19,8 +19,6 @@ pub struct Order {
 /// The field that determines an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SortField {
-    /// The state, and then the uptime.
-    Best,
     Name,
     Role,
     Standing,
@@ -35,7 +33,7 @@ enum SortField {
 }
 
 /// The fields, with their names in the list.
-const FIELDS: [(&str, SortField); 14] = [
+const FIELDS: [(&str, SortField); 13] = [
     ("name", SortField::Name),
     ("role", SortField::Role),
     ("standing", SortField::Standing),
@@ -49,7 +47,6 @@ const FIELDS: [(&str, SortField); 14] = [
     ("down_1h_percent", SortField::Forecast(0)),
     ("down_6h_percent", SortField::Forecast(1)),
     ("down_24h_percent", SortField::Forecast(2)),
-    ("best", SortField::Best),
 ];
 
 impl Order {
@@ -65,11 +62,6 @@ impl Order {
             Row::Other(_) => None,
         };
         match self.field {
-            SortField::Best => member.map(|member| {
-                let [.., month] = state.uptimes(member);
-                let downtime = u32::MAX - month.millionths().unwrap_or(0);
-                SortValue::Number((rank(observations.state_of(node, member, state)) << u32::BITS) + u64::from(downtime))
-            }),
             SortField::Name => SortValue::of_name(row.name()),
             SortField::Role => Some(SortValue::Text(row.role().name().into())),
             SortField::Standing => {
@@ -96,20 +88,5 @@ impl Order {
                 .and_then(|member| state.forecast(member).ok()?.get(horizon).copied())
                 .map(|chance| SortValue::Number(chance.into())),
         }
-    }
-}
-
-/// The lower the rank, the likelier a user gets service from the member.
-const fn rank(state: NodeState) -> u64 {
-    match state {
-        NodeState::Up => 0,
-        NodeState::NoTraffic => 1,
-        NodeState::Suspended => 2,
-        NodeState::Unknown => 3,
-        NodeState::Doubtful => 4,
-        NodeState::Maintenance => 5,
-        NodeState::Down => 6,
-        NodeState::Absent | NodeState::Outdated | NodeState::Banned => 7,
-        NodeState::Retired | NodeState::Dropped | NodeState::Expelled => 8,
     }
 }

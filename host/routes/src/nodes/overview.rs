@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Problem;
-use api::view::{Cause, Conditions, HealthState, NodeObservation, PoolHealth, StateView, non_empty};
+use api::view::{Cause, Conditions, HealthState, PoolHealth, StateView, non_empty};
 use axum::extract::State;
 use kernel::checks::CheckMode;
 use kernel::members::Member;
@@ -150,11 +150,11 @@ impl Tally {
     fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
         let describe = |node: &NodeId| {
             let member = state.members.get(node)?;
-            let NodeObservation { checks, in_pool, .. } = observations.with_service(node, state);
+            let checks = observations.with_service(node, state).checks;
             Some(NodeNotUp {
                 node: node.to_string(),
                 name: non_empty(&member.profile.name),
-                state: StateView::of(node, member, checks.as_ref(), in_pool, state),
+                state: StateView::of(node, member, checks.as_ref(), state),
                 condition: state.facts_of(member).condition.name().into(),
                 banned: member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),

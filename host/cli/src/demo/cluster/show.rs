@@ -1,7 +1,7 @@
 //! Describes the demo's cluster as text: the first line, the lines above the table, and the table's rows.
 
 use api::view::NodeState;
-use api::view::explanation::{Advice, Explanation};
+use api::view::explanation::Explanation;
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::{Digest, NodeId, State};
@@ -54,18 +54,16 @@ impl Cluster {
         }
     }
 
-    /// A member's explanation, without the evidence and without the commands, which need an owner's files.
+    /// A member's explanation, without the evidence.
     pub async fn explain(&self, name: &str) -> Result<String, Failure> {
         self.group().ok_or_else(|| self.no_super_runs())?;
         let url = self.rest_url();
         let route = format!("/v1/nodes/{}/explain?read=local", query_text(name));
         let explanation: Explanation = ApiClient::url(&url)?.read(&route).await?;
-        let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
         let mut lines = Vec::new();
         for paragraph in explanation.text.iter().filter(|paragraph| !paragraph.evidence) {
             lines.push(printable(&paragraph.title));
-            let sentences = paragraph.sentences.iter().filter(|sentence| !commands.contains(sentence));
-            lines.extend(sentences.map(|sentence| format!("  {}", printable(sentence))));
+            lines.extend(paragraph.sentences.iter().map(|sentence| format!("  {}", printable(sentence))));
         }
         lines.push(format!("more: pingward explain {name} --evidence --api {url}"));
         Ok(lines.join("\n"))
@@ -193,7 +191,7 @@ fn row(name: &str, id: NodeId, fault: Option<&str>, mirror: Option<&Mirror>, sta
     let mut shown = NodeState::Unknown;
     let mut standing = "";
     if let Some((state, member)) = state.zip(member) {
-        shown = NodeState::of(&id, member, state.is_in_pool(member), state);
+        shown = NodeState::of(&id, member, state);
         if !shown.hides_standing(member.hot.standing.name(), state.last_served_ms(member).is_some()) {
             standing = member.hot.standing.name();
         }

@@ -169,6 +169,14 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn the_narrowest_table_shows_every_state() {
+        for state in NodeState::ALL {
+            let lines = fitted(&[Row { state, ..row(1, "") }], 40, 3);
+            assert!(lines[1].starts_with(&format!("follower-1  {state} ")), "{}", lines[1]);
+        }
+    }
+
+    #[test]
     fn a_long_table_shows_followers_with_problems_first() {
         let mut rows: Vec<Row> = (0..40).map(|number| row(number, "good")).collect();
         rows[39].standing = "banned";

@@ -1,5 +1,6 @@
 //! Puts a node into each state, and compares all the places that show it.
 
+use api::notify::reading::Reading;
 use api::payload::{MaintenancePayload, RetirementPayload};
 use api::view::{NodeDetail, NodeState, StateView};
 use axum::body::Body;
@@ -165,6 +166,11 @@ async fn all_places_show_the_same_state() {
         assert!(badge.contains(&format!(">{word}</text>")), "{word}: {badge}");
         assert!(tones.contains(&format!(" {code}: ")), "the console has no tone for `{word}`");
 
+        let of_super = rig.group.read(|cluster| Reading::of_member(&node, &cluster.members[&node], cluster));
+        for reading in [of_super, Reading::of_detail(node, &detail)] {
+            assert_eq!(json!(reading)["state"], code, "notifications");
+        }
+
         let count = list.as_array().unwrap().len();
         let summary = rig.read("/v1/followers/summary").await;
         assert!(summary["states"][&code] == count && summary["text"].as_str().unwrap().contains(word), "{summary}");
@@ -220,15 +226,13 @@ async fn neither_a_restart_nor_a_ban_hides_a_failure() {
 }
 
 #[tokio::test]
-async fn a_row_that_never_passed_counts_as_down_and_the_best_node_comes_first() {
-    let mut rig = listed::with_checked_list().await;
-    listed::settle(&mut rig, &["a.org", "c.org"]).await;
-    listed::settle(&mut rig, &["c.org"]).await;
+async fn a_row_that_never_passed_counts_as_down_and_has_its_url() {
+    let rig = listed::with_checked_list().await;
     assert_eq!(rig.read("/v1/followers/summary").await["text"], "2 of 3 up, 1 down");
     let round = rig.read("/v1/rounds?limit=1").await["rounds"][0].take();
     assert_eq!(json!([round["nodes"]["down"], round["down"], round["unknown"]]), json!([1, 0, 1]));
-    let nodes = rig.read("/v1/nodes?sort=best").await["nodes"].take();
-    assert_eq!(column(&nodes, "name"), json!(["b.org", "a.org", "c.org", "super-1"]));
-    assert!(nodes[0]["url"].as_str().unwrap().starts_with("http://b.org"), "{nodes}");
+    let nodes = rig.read("/v1/nodes?state=down").await["nodes"].take();
+    assert_eq!(column(&nodes, "name"), json!(["c.org"]));
+    assert!(nodes[0]["url"].as_str().unwrap().starts_with("http://c.org"), "{nodes}");
     assert_eq!(rig.get("/v1/nodes?state=good").await.code(), "bad_query");
 }
