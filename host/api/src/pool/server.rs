@@ -66,12 +66,12 @@ impl Server {
 
     /// Whether an operator has approved the sent name as the endpoint, so that the supers resolve it.
     pub fn has_approved_name(&self) -> bool {
-        matches!(&self.host, Host::Name(approved) if *approved == self.service.name)
+        url::has_approved_name(&self.host, &self.service)
     }
 
     /// Whether its URL has a name that no super has resolved, and that can therefore lead anywhere.
     pub fn has_unchecked_name(&self) -> bool {
-        self.sent_name().is_some() && !self.has_approved_name()
+        url::has_unchecked_name(self.scheme, &self.host, &self.service)
     }
 
     /// Host and port as in a URL and in the header `Host`.

@@ -6,13 +6,16 @@ use kernel::checks::service::{Host, Service};
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 
-/// The URL of a member's service; `None` without a service, or if neither the service nor a check has a scheme.
+/// The URL of a member's service; `None` without a service or a scheme, or if the URL would have an unchecked name.
 pub fn url_of(member: &Member, cluster: &State) -> Option<String> {
     let endpoint = member.profile.endpoint()?;
     let scheme = match active_transport(cluster) {
         Some(check) => endpoint.transport(check),
         None => endpoint.service.scheme?,
     };
+    if has_unchecked_name(scheme, &endpoint.host, &endpoint.service) {
+        return None;
+    }
     Some(whole(scheme, &endpoint.host, &endpoint.service))
 }
 
@@ -28,6 +31,14 @@ pub const fn sends_name(transport: Transport) -> bool {
 
 pub(super) fn sent_name(scheme: Transport, service: &Service) -> Option<&str> {
     Some(service.name.as_str()).filter(|name| sends_name(scheme) && !name.is_empty())
+}
+
+pub(super) fn has_approved_name(host: &Host, service: &Service) -> bool {
+    matches!(host, Host::Name(approved) if *approved == service.name)
+}
+
+pub(super) fn has_unchecked_name(scheme: Transport, host: &Host, service: &Service) -> bool {
+    sent_name(scheme, service).is_some() && !has_approved_name(host, service)
 }
 
 /// The name or address by which clients call the service. An IPv6 address has brackets.

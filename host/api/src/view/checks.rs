@@ -341,6 +341,9 @@ pub struct PoolView {
     pub trusted_round: Option<u64>,
     /// How the active check reaches services without a scheme of their own: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
     pub transport: Option<Cow<'static, str>>,
+    /// Identifies the cluster and the selected class, labels and list. An absence means a removal only between two
+    /// answers with the same scope. Null from supers of earlier releases.
+    pub scope: Option<String>,
     /// The other members of the selected class, labels and list that have a service, unless an operator has removed
     /// them or they have retired. A client that keeps an earlier list must drop each member that is neither here nor in
     /// `entries`. Null from supers of earlier releases.
@@ -395,6 +398,8 @@ pub struct PoolCandidate {
     pub node: String,
     /// Who set its endpoint, and when.
     pub origin: EndpointOrigin,
+    /// Whether its approved endpoint is so new that the first check may still be to come.
+    pub pending: bool,
 }
 
 /// Who set a member's endpoint, and when. It shows a change of the endpoint without revealing the address.

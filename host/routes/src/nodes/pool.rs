@@ -118,9 +118,10 @@ impl PoolSnapshot {
         let (entries, candidates) = self.members.select(&selection.filter);
         // Filters that match nothing would only take the place of useful ones.
         let is_useful = !selection.is_filtered() || !entries.is_empty() || !candidates.is_empty();
+        let scope = Some(self.members.scope(&selection.filter));
         // JSON also has the round, which the tag must not cover.
-        let of_json = (selection.format == PoolFormat::Json).then(|| digest(&(&entries, &candidates)));
-        let body = render(selection.format, PoolView { entries, candidates: Some(candidates), ..head.clone() });
+        let of_json = (selection.format == PoolFormat::Json).then(|| digest(&(&scope, &entries, &candidates)));
+        let body = render(selection.format, PoolView { scope, entries, candidates: Some(candidates), ..head.clone() });
         let content = of_json.unwrap_or_else(|| Digest::of(&body.bytes));
         let tag = digest(&(selection.format, head.state, &head.old, &head.transport, content.to_string())).into();
         let response = Arc::new(Response { head, tag, body });
@@ -293,6 +294,7 @@ fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_m
         settled_ms,
         trusted_round: nonzero_round(meta.trusted),
         transport: active_transport(state).map(|transport| transport.name().into()),
+        scope: None,
         candidates: None,
         entries: Vec::new(),
     }

@@ -147,8 +147,8 @@ impl Layout {
             text.extend(names.iter().map(|name| format!("# {name}{LEFT_OUT}{}\n", why.text())));
         }
         // Supers of earlier releases report neither candidates nor the origins of endpoints.
-        if pool.candidates.is_some() {
-            text.push_str(&removal::record_of(&servers));
+        if let Some(scope) = &pool.scope {
+            text.push_str(&removal::record_of(scope, &servers));
         }
         Content { text, members: targets.len(), omitted }
     }

@@ -76,6 +76,8 @@ pub struct Publisher {
     pub omitted: BTreeMap<Omission, Vec<String>>,
     /// Likewise, the options that had no effect.
     pub ignored: Vec<&'static str>,
+    /// Likewise, whether removals have left fewer nodes than `min`.
+    pub is_short: bool,
 }
 
 impl Publisher {
@@ -133,6 +135,7 @@ impl Publisher {
                 rest => return Err(self.keep(rest, self.too_few(members))),
             }
         }
+        self.log_shortage(members);
         let text = problem.as_ref().and_then(|(obstacle, _)| marked_as_old(&text, obstacle.text())).unwrap_or(text);
         let is_changed = self.write(&text).map_err(|error| (Obstacle::Unwritable, self.unwritable(&error)))?;
         Ok(Update { round: pool.round, members, omitted: pool.entries.len() - members, is_changed, problem })
@@ -169,6 +172,14 @@ impl Publisher {
             file.replace(text, is_changed && self.command.is_some())?;
         }
         Ok(is_changed)
+    }
+
+    fn log_shortage(&mut self, members: usize) {
+        let is_short = members < self.min;
+        if is_short && !self.is_short {
+            tracing::warn!(nodes = members, min = self.min, "the file has fewer nodes than --min after a removal");
+        }
+        self.is_short = is_short;
     }
 
     fn log_ignored(&mut self, ignored: Vec<&'static str>) {

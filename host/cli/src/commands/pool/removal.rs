@@ -3,11 +3,13 @@
 //! The file ends with comments that identify the node of each line. So list and record change in one step, and a new
 //! run of this command needs no other memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use api::pool::Server;
 use api::view::{EndpointOrigin, OldReason, PoolView};
+use kernel::Digest;
+use kernel::base::format::hex;
 
 use super::format::{self, HEADER, NGINX_PLACEHOLDER};
 use super::haproxy;
@@ -15,6 +17,7 @@ use super::layout::FileFormat;
 
 /// Marks a file that a removal has shortened. Such a file follows any pool that is at least as large, despite `--min`.
 pub const SHORTENED: &str = "# Nodes were removed from this list on purpose.\n";
+const SCOPE: &str = "# scope: ";
 const RECORD: &str = "# ids: ";
 /// Some readers limit the length of a line, also that of a comment.
 const IDS_PER_LINE: usize = 5;
@@ -63,14 +66,19 @@ fn short_key(key: &str) -> &str {
 }
 
 pub fn is_remark(line: &str) -> bool {
-    line == SHORTENED || line.starts_with(RECORD)
+    line == SHORTENED || line.starts_with(SCOPE) || line.starts_with(RECORD)
+}
+
+/// The line has a digest, because no text of a super may reach the file.
+fn scope_line(scope: &str) -> String {
+    let Digest([a, b, c, d, e, f, ..]) = Digest::of(scope.as_bytes());
+    format!("{SCOPE}{}\n", hex(&[a, b, c, d, e, f]))
 }
 
 /// The comments for servers in the order of their lines.
-pub fn record_of(servers: &[&Server]) -> String {
-    record(
-        servers.iter().map(|server| LineId { key: short_key(&server.node.to_string()).into(), origin: server.origin }),
-    )
+pub fn record_of(scope: &str, servers: &[&Server]) -> String {
+    let id = |server: &&Server| LineId { key: short_key(&server.node.to_string()).into(), origin: server.origin };
+    scope_line(scope) + &record(servers.iter().map(id))
 }
 
 fn record(ids: impl IntoIterator<Item = LineId>) -> String {
@@ -86,7 +94,15 @@ pub struct Remainder {
 
 /// What remains of a file of this command; `None` if no removal has shortened it, now or earlier.
 pub fn remainder(text: &str, file_format: FileFormat, pool: &PoolView) -> Option<Remainder> {
+    // With a mistyped label or the address of another cluster, all nodes would seem removed.
+    let scope = scope_line(pool.scope.as_deref()?);
+    if !text.contains(&scope) {
+        return None;
+    }
     let candidates = pool.candidates.as_ref()?;
+    // A sync that moves all URLs to HTTPS must not empty the file before the new ones are checked.
+    let pending: BTreeSet<_> =
+        candidates.iter().filter(|candidate| candidate.pending).map(|candidate| short_key(&candidate.node)).collect();
     let mut origins = BTreeMap::new();
     origins.extend(pool.entries.iter().map(|entry| (short_key(&entry.node), entry.origin)));
     origins.extend(candidates.iter().map(|candidate| (short_key(&candidate.node), candidate.origin)));
@@ -96,17 +112,18 @@ pub fn remainder(text: &str, file_format: FileFormat, pool: &PoolView) -> Option
         list.partition(|line| file_format == FileFormat::Haproxy && haproxy::is_head(line));
     let words = text.lines().filter_map(|line| line.strip_prefix(RECORD)).flat_map(str::split_whitespace);
     let ids: Vec<_> = words.filter_map(LineId::parse).collect();
+    // Somebody has edited the file.
+    if ids.len() != lines.len() {
+        return None;
+    }
 
     let mut kept_lines = String::new();
     let mut kept_ids = Vec::new();
-    if ids.len() == lines.len() {
-        for (id, line) in ids.into_iter().zip(&lines).filter(|(id, _)| !id.is_removed(&origins, pool)) {
+    for (id, line) in ids.into_iter().zip(&lines) {
+        if pending.contains(id.key.as_str()) || !id.is_removed(&origins, pool) {
             kept_lines.push_str(line);
             kept_ids.push(id);
         }
-    } else if !candidates.is_empty() || pool.old.is_some() {
-        // A file of an earlier release has no record. Its list is given up only if no failure explains the small pool.
-        return None;
     }
     let members = kept_ids.len();
     if members == lines.len() && !text.contains(SHORTENED) {
@@ -115,5 +132,8 @@ pub fn remainder(text: &str, file_format: FileFormat, pool: &PoolView) -> Option
     if members == 0 && file_format == FileFormat::Nginx {
         kept_lines.push_str(NGINX_PLACEHOLDER);
     }
-    Some(Remainder { text: format!("{HEADER}{}{kept_lines}{}{SHORTENED}", head.concat(), record(kept_ids)), members })
+    Some(Remainder {
+        text: format!("{HEADER}{}{kept_lines}{scope}{}{SHORTENED}", head.concat(), record(kept_ids)),
+        members,
+    })
 }

@@ -37,6 +37,7 @@ fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
         settled_ms: None,
         trusted_round: Some(9),
         transport,
+        scope: None,
         candidates: None,
         entries: entries.into(),
     }
@@ -215,6 +216,7 @@ fn publisher(folder: &Path, script: &str) -> Publisher {
         time_limit: Duration::from_secs(180),
         omitted: BTreeMap::new(),
         ignored: Vec::new(),
+        is_short: false,
     }
 }
 

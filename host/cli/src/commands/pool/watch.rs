@@ -98,6 +98,7 @@ impl Watch {
             time_limit: self.timeout.map_or(COMMAND_TIMEOUT, Duration::from_millis),
             omitted: BTreeMap::new(),
             ignored: Vec::new(),
+            is_short: false,
         };
         // A wrong path is an error now, and not only when the pool has members.
         publisher.file()?;

@@ -174,6 +174,7 @@ async fn the_mirror_list_has_no_name_that_a_follower_only_declares() {
     let text = rig.get("/v1/pool?format=urls").await.text;
     assert!(text.contains("http://127.0.0.2/debian/\n") && text.contains("# follower-1 is left out"), "{text}");
     assert!(!text.contains("example.org"), "{text}");
+    assert_eq!(rig.group.read(|state| api::pool::url_of(&state.members[&node], state)), None);
 }
 
 #[tokio::test]
@@ -191,7 +192,9 @@ async fn a_failing_node_is_a_candidate_and_a_removed_one_is_not() {
     assert_eq!(["entries", "candidates"].map(|field| pool[field].as_array().unwrap().len()), [4, 1]);
     assert_eq!(pool["candidates"][0]["node"], key(1).id().to_string());
     for query in ["label=country=DE", "list=default", "class=1"] {
-        assert_eq!(rig.read(&format!("/v1/pool?{query}")).await["candidates"], json!([]), "{query}");
+        let selected = rig.read(&format!("/v1/pool?{query}")).await;
+        assert_eq!(selected["candidates"], json!([]), "{query}");
+        assert_ne!(selected["scope"], pool["scope"], "{query}");
     }
     rig.decide(Operation::Ban { node: key(1).id(), rounds: 9 }).await;
     assert_eq!(rig.get_unless("/v1/pool", &known).await.json()["candidates"], json!([]));

@@ -4,12 +4,13 @@ use std::net::IpAddr;
 
 use api::pool::active_transport;
 use api::view::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView, non_empty};
+use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
-use kernel::checks::pool::PoolEntry;
+use kernel::checks::pool::{PASS_ROUNDS, PoolEntry};
 use kernel::checks::service::{Endpoint, Host};
 use kernel::members::Member;
 use kernel::members::labels::LabelFilter;
-use kernel::{NodeId, State};
+use kernel::{Digest, NodeId, State};
 
 use crate::nodes::labels::LabelFilters;
 
@@ -37,6 +38,8 @@ impl Filter {
 /// All members with a service that nobody has removed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Members {
+    /// The genesis of the cluster's earliest known incarnation, which outlasts a restore.
+    cluster: String,
     /// In order of key.
     in_pool: Vec<Row>,
     others: Vec<Candidate>,
@@ -46,7 +49,8 @@ impl Members {
     pub fn of(state: &State) -> Self {
         let check = active_transport(state);
         let in_pool = state.pool().into_iter().filter_map(|entry| Row::new(entry, check, state)).collect();
-        let mut members = Self { in_pool, others: Vec::new() };
+        let cluster = state.ancestors().first().unwrap_or(&state.meta.cluster.genesis).to_string();
+        let mut members = Self { cluster, in_pool, others: Vec::new() };
         for (node, member) in state.members.iter() {
             if !members.is_in_pool(node) {
                 members.others.extend(Candidate::new(node, member, state));
@@ -61,6 +65,14 @@ impl Members {
 
     pub fn is_in_pool(&self, node: &NodeId) -> bool {
         self.in_pool.binary_search_by_key(&node, |row| &row.member.node).is_ok()
+    }
+
+    /// Identifies the cluster, and the conditions that decide which members [`Members::select`] returns at all.
+    pub fn scope(&self, filter: &Filter) -> String {
+        let mut labels: Vec<_> = filter.labels.0.iter().map(|label| label.to_string().to_lowercase()).collect();
+        labels.sort();
+        let parts = serde_json::json!([self.cluster, filter.class, filter.list, labels]);
+        Digest::of(parts.to_string().as_bytes()).to_string()
     }
 
     pub fn select(&self, filter: &Filter) -> (Vec<PoolEntryView>, Vec<PoolCandidate>) {
@@ -92,6 +104,7 @@ struct Candidate {
     list: Option<String>,
     labels: Vec<(String, String)>,
     origin: EndpointOrigin,
+    is_pending: bool,
 }
 
 impl Candidate {
@@ -107,11 +120,14 @@ impl Candidate {
             list: member.list_entry().map(|entry| entry.list.clone()),
             labels: member.labels().into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
             origin: EndpointOrigin { approved: service.approved.is_some(), round: service.since.0 },
+            is_pending: service.approved.is_some()
+                && state.check_mode() != CheckMode::Off
+                && state.meta.settled.since(service.since) < PASS_ROUNDS,
         })
     }
 
     fn view(&self) -> PoolCandidate {
-        PoolCandidate { node: self.node.to_string(), origin: self.origin }
+        PoolCandidate { node: self.node.to_string(), origin: self.origin, pending: self.is_pending }
     }
 }
 

@@ -10,8 +10,13 @@ const APPROVED: EndpointOrigin = EndpointOrigin { approved: true, round: 3 };
 /// All other nodes are removed.
 fn pool(passing: &[u8], failing: &[u8]) -> PoolView {
     let entries = passing.iter().map(|n| PoolEntryView { origin: APPROVED, ..entry(*n, &format!("192.0.2.{n}")) });
-    let candidates = failing.iter().map(|n| PoolCandidate { node: key(*n), origin: APPROVED }).collect();
-    PoolView { candidates: Some(candidates), ..view(PoolState::Current, &entries.collect::<Vec<_>>()) }
+    let candidates =
+        failing.iter().map(|n| PoolCandidate { node: key(*n), origin: APPROVED, pending: false }).collect();
+    PoolView {
+        scope: Some("ours".into()),
+        candidates: Some(candidates),
+        ..view(PoolState::Current, &entries.collect::<Vec<_>>())
+    }
 }
 
 struct Cron {
@@ -83,7 +88,7 @@ fn an_endpoint_leaves_if_an_operator_has_withdrawn_or_replaced_it() {
     {
         let mut first = pool(&[1], &[]);
         first.entries[0].origin.approved = was_approved;
-        let moved = PoolCandidate { node: key(1), origin: EndpointOrigin { approved, round: 8 } };
+        let moved = PoolCandidate { node: key(1), origin: EndpointOrigin { approved, round: 8 }, pending: false };
         let (nodes, _) =
             Cron::new(FileFormat::Urls, first).run(PoolView { candidates: Some(vec![moved]), ..pool(&[], &[]) });
         assert_eq!(nodes == [1], stays, "{was_approved} {approved}");
@@ -100,10 +105,20 @@ fn after_a_restore_a_removed_node_leaves_but_one_that_is_newer_than_the_backup_s
 }
 
 #[test]
-fn files_and_supers_of_earlier_releases_keep_their_protection() {
-    let earlier = |passing: &[u8]| PoolView { candidates: None, ..pool(passing, &[]) };
-    assert_eq!(Cron::new(FileFormat::Urls, pool(&[1], &[])).run(earlier(&[])).0, [1]);
-    let cron = Cron::new(FileFormat::Urls, earlier(&[1, 2]));
-    assert_eq!(cron.run(pool(&[1], &[2])).0, [1, 2]);
-    assert_eq!(cron.run(pool(&[1], &[])), (vec![1], None));
+fn another_selection_cluster_or_release_removes_nothing() {
+    for scope in [Some("other"), None] {
+        let other = |passing: &[u8]| PoolView { scope: scope.map(Into::into), ..pool(passing, &[]) };
+        let kept = (vec![1], Some(Obstacle::TooFew));
+        assert_eq!(Cron::new(FileFormat::Urls, pool(&[1], &[])).run(other(&[])), kept);
+        assert_eq!(Cron::new(FileFormat::Urls, other(&[1])).run(pool(&[], &[])), kept);
+    }
+}
+
+#[test]
+fn a_replaced_endpoint_stays_while_the_new_one_awaits_its_check() {
+    let cron = Cron::new(FileFormat::Urls, pool(&[1], &[]));
+    for (pending, nodes) in [(true, vec![1]), (false, vec![])] {
+        let moved = PoolCandidate { node: key(1), origin: EndpointOrigin { round: 8, ..APPROVED }, pending };
+        assert_eq!(cron.run(PoolView { candidates: Some(vec![moved]), ..pool(&[], &[]) }).0, nodes);
+    }
 }
