@@ -69,7 +69,7 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     tab.see(".health", "3 of 3 nodes are up");
     tab.see("h2", "1 node is not up");
     tab.see("tr", "bonnDEdown Failed its check: the body lacks");
-    tab.see(".groups li", "DE2 of 3 up");
+    tab.see(".groups .warn", "DE2 of 3 up");
     tab.wait_for(
         "/Nodes by country.*Outages in the last 24 hours.*not up/s.test(document.querySelector('main').innerText)",
     );

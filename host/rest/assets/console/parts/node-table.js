@@ -41,6 +41,7 @@ const COLUMNS = {
     title: "Check",
     style: "grows",
     value: ({ check }) => check && OUTCOMES.indexOf(check.outcome),
+    tieBreaker: (a, b) => b.check.value - a.check.value,
     cell: checkCell,
   },
   cause: field("Cause", "state_cause", titled, "optional grows"),
@@ -69,10 +70,11 @@ export function columnsOf(nodes, hasChecks) {
 
 /** Nodes without a value come last in both directions. Equal nodes stay in their order. */
 export function sortNodes(nodes, sort) {
-  const value = COLUMNS[sort.replace("-", "")]?.value ?? COLUMNS.state.value;
+  const { value = COLUMNS.state.value, tieBreaker } = COLUMNS[sort.replace("-", "")] ?? {};
   const direction = sort.startsWith("-") ? -1 : 1;
-  const compare = ([a], [b]) => {
+  const compare = ([a, first], [b, second]) => {
     if (a == null || b == null) return (a == null) - (b == null);
+    if (a === b && tieBreaker) return direction * tieBreaker(first, second);
     return direction * (typeof a === "string" ? compareTexts(a, b) : a - b);
   };
   return nodes

@@ -6,6 +6,8 @@ import { useResource } from "../lib/resource.js";
 import { Card, Loaded, badge, empty, nodeLink } from "./basics.js";
 import { Table } from "./table.js";
 
+const NEARLY_A_DAY_MS = 23 * 3_600_000;
+
 const kindBadge = ({ maintenance, doubtful }) => (maintenance ? badge("maintenance") : doubtful && badge("doubtful"));
 const timeText = (ms) => new Date(ms).toISOString();
 
@@ -41,15 +43,15 @@ function groupLength({ nodes, lasting, outages, from_ms: fromMs, until_ms: until
 }
 
 function groupCause(group) {
-  const [{ text, count: alike }, ...others] = group.causes;
-  const share = others.length > 0 && html`<span class="muted">(${number(alike)} of them)</span>`;
-  return html`${capitalize(text)} ${share} ${kindBadge(group)}`;
+  const { causes } = group;
+  const texts = causes.map((cause) => (causes.length > 1 ? `${number(cause.count)} × ${cause.text}` : capitalize(cause.text)));
+  return html`${texts.join("; ")} ${kindBadge(group)}`;
 }
 
 const GROUP_COLUMNS = { From: (group) => time(group.from_ms), Nodes: groupNodes, Length: groupLength, Cause: groupCause };
 
 /** One line for all outages that began together. */
-export function RecentOutages() {
+export function RecentOutages({ nowMs }) {
   const recent = useResource("v1/page/outages", { gapMs: 5_000 });
   function content({ groups, groups_total: total, since_ms: sinceMs }) {
     if (total === 0) return empty("No outage began or ended in this time.");
@@ -57,7 +59,10 @@ export function RecentOutages() {
     return html`<div class="outages"><${Table} rows=${groups} columns=${GROUP_COLUMNS} /></div>
       ${total > groups.length && html`<p><a href="#/outages?from=${timeText(sinceMs)}">And ${others}</a></p>`}`;
   }
-  return html`<${Card} title="Outages in the last 24 hours" actions=${html`<a href="#/outages">All outages</a>`}>
+  // After very many outages, the answer covers less than a day.
+  const isShortened = nowMs - recent.data?.since_ms < NEARLY_A_DAY_MS;
+  const title = isShortened ? `Outages since ${time(recent.data.since_ms)}` : "Outages in the last 24 hours";
+  return html`<${Card} title=${title} actions=${html`<a href="#/outages">All outages</a>`}>
     <${Loaded} from=${recent}>${content}<//>
   <//>`;
 }

@@ -38,7 +38,7 @@ export function PoolFiles({ query, hasAllFormats }) {
     html`<${Download} path="v1/pool?${new URLSearchParams([["format", format], ...selection])}" name=${name} opens>${title}<//>`;
   const limits = [label && ` with ${label}`, query.list && ` on the list ${query.list}`, query.class && ` of class ${query.class}`];
   return html`<div class="inline-list">
-    <div>${link({ format: "urls", title: "Mirror list", name: "mirrors.txt" })}: the URLs in use${limits}</div>
+    <div>${link({ format: "urls", title: "Mirror list", name: "mirrors.txt" })}: the URLs of the working nodes${limits}</div>
     ${hasAllFormats && OTHER_FORMATS.map(link)}
   </div>`;
 }

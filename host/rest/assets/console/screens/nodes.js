@@ -105,7 +105,7 @@ export default function Nodes({ status, query }) {
   const columns = useMemo(() => columnsOf(nodes, hasChecks), [nodes, hasChecks]);
   const rows = useMemo(() => sortNodes(filterNodes(nodes, { ...query, state }, pool.data), sort), [nodes, query, pool.data]);
   const actions = html`
-    <${Search} label=${who.shows_addresses ? "Name, URL, key, IP or version" : "Name, URL, key or version"} value=${q}
+    <${Search} label=${who.shows_addresses ? "Name, URL, key, IP, version" : "Name, URL, key or version"} value=${q}
       onInput=${(event) => setQuery({ q: event.target.value })} />
     ${
       !role &&

@@ -28,7 +28,7 @@ function NotUp({ not_up: notUp, not_up_total: total, group_by: label }) {
     Since: (node) => html`<span class="nowrap">${time(node.state_since_ms)}</span>`,
   };
   return html`<${Card} title="${count(total, "node is", "nodes are")} not up">
-    <div class="not-up"><${Table} rows=${nodes} columns=${columns} essential=${["Node", "Cause"]} rowKey=${(node) => node.node} /></div>
+    <div class="outages"><${Table} rows=${nodes} columns=${columns} essential=${["Node", "Cause"]} rowKey=${(node) => node.node} /></div>
     ${total > nodes.length && html`<p><a href="#/nodes?state=not-up">Show all ${number(total)}</a></p>`}
   <//>`;
 }
@@ -67,7 +67,7 @@ export default function Status({ status, page }) {
     ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} summary=${summary.data} />`}
     <${Loaded} from=${nodes}>${(data) => data.groups.length > 0 && html`<${Groups} ...${data} />`}<//>
     <${NetworkDays} />
-    <${RecentOutages} />
+    <${RecentOutages} nowMs=${status.settled_ms} />
     ${nodes.data?.not_up_total > 0 && html`<${NotUp} ...${nodes.data} />`}
   <//>`;
 }
