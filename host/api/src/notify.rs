@@ -60,6 +60,9 @@ pub struct Notification {
     /// Whether it warns only of a failure and of its consequences.
     #[serde(skip)]
     warns_of_failure: bool,
+    /// Whether it says that the node has left the network.
+    #[serde(skip)]
+    reports_leaving: bool,
 }
 
 /// A notification's part in a text about many nodes.
@@ -96,6 +99,7 @@ impl Notification {
             summary: None,
             super_url: None,
             warns_of_failure: false,
+            reports_leaving: false,
         }
     }
 
@@ -218,7 +222,7 @@ impl Subject<'_> {
 
     /// Reports that the owner has retired the node.
     pub fn retired(self, reason: Option<&str>) -> Notification {
-        self.notification(Kind::Retired, "was retired by its owner", reason)
+        Notification { reports_leaving: true, ..self.notification(Kind::Retired, "was retired by its owner", reason) }
             .in_plural("were retired by their owners", reason.unwrap_or_default())
     }
 }

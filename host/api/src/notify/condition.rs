@@ -174,7 +174,7 @@ impl Condition {
         if self.is_dropped && !before.is_dropped {
             let alert =
                 subject.notification(Kind::Alert, "was dropped from its list", Some("it is neither checked nor paid"));
-            all.push(alert.in_plural("were dropped from their lists", ""));
+            all.push(Notification { reports_leaving: true, ..alert.in_plural("were dropped from their lists", "") });
         } else if before.is_dropped && !self.is_dropped {
             let resolved = subject.notification(Kind::Resolved, "is no longer dropped from its list", None);
             all.push(resolved.in_plural("are no longer dropped from their lists", ""));

@@ -1,5 +1,5 @@
 //! When people learn that a node is down, and that it is back. Supers and watchers compare their readings with what they
-//! have reported, so a missed event or a restart loses nothing.
+//! have reported, so they miss only an outage that lies between two readings.
 //!
 //! Invariant: for each node, one `up` or `gone` follows each `down`, before the next `down`.
 
@@ -13,9 +13,9 @@ use kernel::members::outages::together;
 use kernel::{NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 
+use super::Notification;
 use super::reading::{Key, Reading};
 use super::symptoms::{Failure, Symptoms};
-use super::{Kind, Notification};
 use crate::view::{NodeState, OutageView};
 
 /// With rounds of this length, a change waits for the next round only if others are about to follow it, ms.
@@ -62,6 +62,8 @@ struct Tracked {
     outages: u32,
     /// How long it must serve to be back, ms; 0 unless it flaps.
     proof_ms: u64,
+    /// Whether no sender has reported the outage, so that its end is no news either.
+    is_unreported: bool,
 }
 
 /// `due` is the round since which a notification waits for those of other nodes.
@@ -141,7 +143,8 @@ impl ReportedOutages {
         all.extend(self.report_failures(&present, round));
         present.iter().for_each(|reading| self.note_return(reading, clock));
         all.extend(self.report_returns(round));
-        if !all.is_empty() {
+        // A restore sets the numbers of rounds back.
+        if !all.is_empty() || round.number < self.changed.number {
             self.changed = round;
         }
         all
@@ -163,7 +166,7 @@ impl ReportedOutages {
             self.symptoms.insert(reading.key, symptoms);
         }
         // `gone` follows, and says the same.
-        notification.is_symptom |= notification.kind == Kind::Retired && is_open;
+        notification.is_symptom |= notification.reports_leaving && is_open;
         notification.list.clone_from(&reading.list);
         notification.url.clone_from(&reading.url);
     }
@@ -209,6 +212,8 @@ impl ReportedOutages {
             outage: outage.clone(),
             outages,
             proof_ms: proof_ms(outages, interval_ms),
+            // After missed rounds, another super may have reported the outage when it was new.
+            is_unreported: reading.has_left_long_ago && clock.missed == 0,
         };
         self.nodes.insert(reading.key, tracked);
         self.changed = clock.round;
@@ -216,6 +221,11 @@ impl ReportedOutages {
 
     fn note_return(&mut self, reading: &Reading, clock: Clock) {
         let Some(tracked) = self.nodes.get_mut(&reading.key) else { return };
+        if tracked.is_unreported && reading.outage.is_none() {
+            self.nodes.remove(&reading.key);
+            self.changed = clock.round;
+            return;
+        }
         let Round { time_ms, interval_ms, .. } = clock.round;
         let since_ms = match tracked.phase {
             Phase::Down if reading.outage.is_none() => {

@@ -17,12 +17,14 @@ const DROPPED_BYTES: usize = 100;
 const _: () = assert!(text::MIN_BYTES + DROPPED_BYTES <= CONTENT_BYTES);
 
 /// The content of one delivery.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Message {
     /// The notifications, oldest first.
     pub notifications: Vec<Notification>,
     /// Number of notifications that were lost since the last delivery.
     pub dropped: usize,
+    /// Number of the last notifications that only the text covers. Later messages have their JSON.
+    pub deferred: usize,
 }
 
 /// Slack and the chats that follow its format show `text`; Discord shows `content`.
@@ -35,7 +37,7 @@ struct Body<'a> {
 }
 
 impl Message {
-    /// The text for people, with as many names as fit.
+    /// The text for people, with as many names as fit; empty if the message has only symptoms.
     pub fn text(&self, max_bytes: usize) -> String {
         let news = self.notifications.iter().filter(|notification| !notification.is_symptom);
         let mut text = Paragraphs::of(news).text(max_bytes.saturating_sub(DROPPED_BYTES));
@@ -48,17 +50,12 @@ impl Message {
 
     /// The body.
     pub fn to_json(&self) -> String {
-        self.json_of_last(self.notifications.len())
-    }
-
-    /// The body with the whole text, but only with the last `count` notifications. The others count as dropped.
-    pub(super) fn json_of_last(&self, count: usize) -> String {
-        let omitted = self.notifications.len().saturating_sub(count);
+        let count = self.notifications.len().saturating_sub(self.deferred);
         let body = Body {
             text: self.text(TEXT_BYTES),
             content: self.text(CONTENT_BYTES),
-            notifications: self.notifications.iter().skip(omitted).collect(),
-            dropped: self.dropped + omitted,
+            notifications: self.notifications.iter().take(count).collect(),
+            dropped: self.dropped,
         };
         // Serialising plain structs cannot fail.
         serde_json::to_string(&body).unwrap_or_default()

@@ -1,7 +1,7 @@
 //! The queue of one hook, and the retries of its deliveries.
 //!
-//! A chat refuses a message without a text, and a script would send an empty mail. So symptoms, which have no text, wait
-//! for the next message.
+//! Symptoms have no text. They wait briefly for a message that has one, and otherwise get a message of their own. A chat
+//! refuses that, so its failure must never delay a text.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,13 +10,17 @@ use std::time::Duration;
 use api::notify::Notification;
 use net::retry::RetryDelay;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::text::Paragraphs;
 use super::{DeliveryError, Message};
 
 /// Most notifications with a text that wait for a hook, and most without one. If there are more, the oldest one is dropped.
 pub const CAPACITY: usize = 20_000;
+/// Most notifications in a message without a text, and in the JSON after a larger message has failed.
+const BATCH: usize = 100;
+/// How long symptoms wait for a message with a text.
+const SYMPTOM_DELAY: Duration = Duration::from_secs(3);
 /// Wait for the other notifications of the same round, so that they share a message.
 const GATHER_DELAY: Duration = Duration::from_millis(200);
 /// Shortest time between two messages, because chats limit their rate.
@@ -66,23 +70,80 @@ impl Queue {
         F: Future<Output = Result<(), DeliveryError>>,
     {
         let mut earliest = Instant::now();
-        while self.wait_for_notification().await {
+        let mut symptom_delay = SYMPTOM_DELAY;
+        while self.wait_until(|waiting| !waiting.news.is_empty() || !waiting.symptoms.is_empty()).await {
+            let _elapsed = timeout(symptom_delay, self.wait_until(|waiting| !waiting.news.is_empty())).await;
             sleep_until(earliest.max(Instant::now() + GATHER_DELAY)).await;
-            let message = Arc::new(self.take_message());
-            if let Err(error) = with_retries(hook, || attempt(Arc::clone(&message))).await {
-                let count = message.notifications.len();
-                tracing::error!(hook, count, error = error.message, "cannot deliver notifications; dropping them");
-                self.0.send_modify(|waiting| waiting.dropped += count + message.dropped);
+            let has_news = !self.0.borrow().news.is_empty();
+            if has_news {
+                self.deliver_news(hook, &attempt).await;
+                symptom_delay = SYMPTOM_DELAY;
+            } else if let Some(requested) = self.deliver_symptoms(hook, &attempt).await {
+                symptom_delay = (symptom_delay * 2).max(requested).min(MAX_RETRY_DELAY);
+            } else {
+                symptom_delay = SYMPTOM_DELAY;
             }
             earliest = Instant::now() + PAUSE;
         }
     }
 
-    /// Returns `false` if the queue is closed and empty.
-    async fn wait_for_notification(&self) -> bool {
+    /// Returns `false` if the queue is closed, and the condition does not hold.
+    async fn wait_until(&self, condition: fn(&Waiting) -> bool) -> bool {
         let mut changes = self.0.subscribe();
-        let waiting = changes.wait_for(|waiting| waiting.is_closed || !waiting.news.is_empty()).await;
-        waiting.is_ok_and(|waiting| !waiting.news.is_empty())
+        let waiting = changes.wait_for(|waiting| waiting.is_closed || condition(waiting)).await;
+        waiting.is_ok_and(|waiting| condition(&waiting))
+    }
+
+    async fn deliver_news<F>(&self, hook: &str, attempt: &impl Fn(Arc<Message>) -> F)
+    where
+        F: Future<Output = Result<(), DeliveryError>>,
+    {
+        let mut message = Arc::new(self.take_message());
+        let count = message.notifications.len();
+        // Servers refuse a large body with various codes, or by closing the connection. The text must arrive all the same.
+        if count > BATCH {
+            let Err(error) = attempt(Arc::clone(&message)).await else { return };
+            tracing::warn!(hook, count, error = error.message, "cannot deliver a large message; splitting its JSON");
+            self.put_back(message.notifications.get(BATCH..).unwrap_or_default());
+            Arc::make_mut(&mut message).deferred = count - BATCH;
+            sleep(error.retry_after.unwrap_or_default().clamp(PAUSE, MAX_RETRY_DELAY)).await;
+        }
+        if let Err(error) = with_retries(hook, || attempt(Arc::clone(&message))).await {
+            let count = count - message.deferred;
+            tracing::error!(hook, count, error = error.message, "cannot deliver notifications; dropping them");
+            self.0.send_modify(|waiting| waiting.dropped += count + message.dropped);
+        }
+    }
+
+    /// Makes one attempt. Returns the shortest wait before a retry, if one is needed.
+    async fn deliver_symptoms<F>(&self, hook: &str, attempt: &impl Fn(Arc<Message>) -> F) -> Option<Duration>
+    where
+        F: Future<Output = Result<(), DeliveryError>>,
+    {
+        let mut message = Message::default();
+        self.0.send_modify(|waiting| {
+            let count = waiting.symptoms.len().min(BATCH);
+            message.notifications.extend(waiting.symptoms.drain(..count).map(|(_, notification)| notification));
+        });
+        let message = Arc::new(message);
+        let error = attempt(Arc::clone(&message)).await.err()?;
+        // A lasting refusal is the normal answer of a chat.
+        let requested = error.retry_after?;
+        tracing::warn!(hook, error = error.message, "cannot deliver notifications without a text");
+        self.put_back(&message.notifications);
+        Some(requested)
+    }
+
+    /// Queues notifications again, before all others and without a text.
+    fn put_back(&self, notifications: &[Notification]) {
+        self.0.send_modify(|waiting| {
+            let count = CAPACITY.saturating_sub(waiting.symptoms.len()).min(notifications.len());
+            waiting.dropped += notifications.len() - count;
+            for mut notification in notifications.iter().rev().take(count).cloned() {
+                notification.is_symptom = true;
+                waiting.symptoms.push_front((0, notification));
+            }
+        });
     }
 
     fn take_message(&self) -> Message {

@@ -7,14 +7,13 @@ use config::WebhookUrl;
 use http_body_util::BodyExt as _;
 use kernel::{NodeId, Standing};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::message::{CONTENT_BYTES, MAIL_BYTES, TEXT_BYTES};
 use super::queue::{ATTEMPTS, CAPACITY};
 use super::*;
 
 fn message(text: &str, count: usize) -> Message {
-    Message { notifications: vec![Notification::new(Kind::Banned, 1, text); count], dropped: 0 }
+    Message { notifications: vec![Notification::new(Kind::Banned, 1, text); count], ..Message::default() }
 }
 
 fn body(message: &Message) -> Value {
@@ -107,7 +106,8 @@ async fn each_text_fits_a_chat_and_mentions_nobody() {
 #[test]
 fn nodes_that_fail_together_are_named_by_cause_with_one_advice_and_one_link() {
     let causes = [(4, "2 h behind"), (10, "answered 404"), (9, "answered 404"), (5, "3 h behind"), (2, "answered 404")];
-    let message = Message { notifications: causes.map(|(number, reason)| down(number, reason)).into(), dropped: 0 };
+    let message =
+        Message { notifications: causes.map(|(number, reason)| down(number, reason)).into(), ..Message::default() };
     let expected = "pingward: 5 nodes are down (since 1970-01-01 00:00:02Z):
 - failed its check: answered 404 (3): mirror-2, mirror-9, mirror-10
 - failed its check: 2 h behind, or similar (2): mirror-4, mirror-5
@@ -135,18 +135,19 @@ async fn thousands_of_nodes_are_one_message_with_all_names_that_fit() {
 #[test]
 fn the_last_word_about_a_node_is_its_last_change() {
     let notifications = vec![moved(1, Standing::Good), moved(2, Standing::Banned), moved(2, Standing::Good)];
-    let text = Message { notifications, dropped: 0 }.text(TEXT_BYTES);
+    let text = Message { notifications, ..Message::default() }.text(TEXT_BYTES);
     assert!(text.lines().next_back().unwrap().contains("mirror-2 (00020000) is in good standing again"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_symptom_travels_in_the_json_of_the_next_text_unless_the_hook_names_its_kind() {
+async fn a_symptom_has_no_text_unless_the_hook_names_its_kind() {
     let symptom = |standing| {
         let mut symptom = moved(1, standing);
         symptom.is_symptom = true;
         symptom
     };
-    assert!(delivered(&[], [symptom(Standing::Warned)]).await.is_empty());
+    let alone = body(&delivered(&[], [symptom(Standing::Warned)]).await[0]);
+    assert_eq!([&alone["text"], &alone["content"], &alone["notifications"][0]["kind"]], ["", "", "warned"]);
     let all = vec![symptom(Standing::Warned), down(1, "answered 404"), symptom(Standing::Suspended)];
     let message = delivered(&[], all.clone()).await.remove(0);
     assert_eq!(message.notifications, all);
@@ -154,32 +155,27 @@ async fn a_symptom_travels_in_the_json_of_the_next_text_unless_the_hook_names_it
     assert!(delivered(&["suspended"], all).await[0].text(TEXT_BYTES).contains("mirror-1 (00010000) is suspended"));
 }
 
-#[tokio::test]
-async fn a_server_that_refuses_a_large_body_still_gets_the_whole_text() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let webhook = Webhook::new(WebhookUrl::parse(&format!("http://{}/", listener.local_addr().unwrap())).unwrap());
-    let answer = async |status: u16| {
-        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
-        let mut head = String::new();
-        while stream.read_line(&mut head).await.unwrap() > 2 {}
-        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap();
-        let mut body = vec![0; length];
-        stream.read_exact(&mut body).await.unwrap();
-        stream.write_all(format!("HTTP/1.1 {status} -\r\n\r\n").as_bytes()).await.unwrap();
-        serde_json::from_slice::<Value>(&body).unwrap()
+#[tokio::test(start_paused = true)]
+async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_json_follows() {
+    let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
+    (0..250).for_each(|number| queue.push(down(number, "answered 404")));
+    let server = |message: Arc<Message>| {
+        // A message without a text is retried after 503, but not after a chat's 400.
+        let status: u16 = [413, 204, 503, 400, 204][seen.borrow().len()];
+        let body = body(&message);
+        assert_eq!(body["dropped"], 0);
+        let names = body["text"].as_str().unwrap().matches("mirror-").count();
+        seen.borrow_mut().push((names, body["notifications"].as_array().unwrap().len()));
+        ready(webhook::check_status(&http::Response::builder().status(status).body(()).unwrap()))
     };
-    let message = Message { notifications: (0..150).map(|number| down(number, "answered 404")).collect(), dropped: 0 };
-    let server = async { (answer(413).await, answer(204).await) };
-    let (posted, (first, second)) = tokio::join!(Box::pin(webhook.post(&message)), server);
-    posted.unwrap();
-    assert_eq!(first["text"], second["text"]);
-    assert_eq!([&first["dropped"], &second["dropped"]], [0, 50]);
+    assert!(timeout(Duration::from_secs(60), queue.deliver_all("test", server)).await.is_err());
+    assert_eq!(seen.into_inner(), [(250, 250), (250, 100), (0, 100), (0, 100), (0, 50)]);
 }
 
 #[tokio::test]
 async fn the_request_for_google_chat_has_only_the_text() {
     let webhook = Webhook::new(WebhookUrl::parse("https://chat.googleapis.com?key=1").unwrap());
-    let request = webhook.request(&message("hello", 1), 1).unwrap();
+    let request = webhook.request(&message("hello", 1)).unwrap();
     assert_eq!(request.uri(), "/?key=1");
     assert_eq!(request.into_body().collect().await.unwrap().to_bytes(), r#"{"text":"pingward: hello"}"#);
 }
@@ -198,7 +194,7 @@ async fn a_command_gets_the_message_as_data() {
 #[test]
 fn each_line_ends_with_its_link() {
     let notification = Notification::new(Kind::Alert, 1, "no leader").linked_to(Some("http://[::1]:8080"));
-    let body = body(&Message { notifications: vec![notification], dropped: 0 });
+    let body = body(&Message { notifications: vec![notification], ..Message::default() });
     assert_eq!(body["text"], "pingward: no leader http://[::1]:8080/");
     assert_eq!(body["notifications"][0]["link"], "http://[::1]:8080/");
 }

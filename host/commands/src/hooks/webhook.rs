@@ -20,8 +20,6 @@ use crate::client::tls::Tls;
 
 /// Google Chat refuses a body with fields that it does not know.
 const TEXT_ONLY_HOST: &str = "chat.googleapis.com";
-/// Number of notifications in the JSON for a server that has refused more.
-const FEW_NOTIFICATIONS: usize = 100;
 
 /// An HTTP server that receives notifications.
 pub struct Webhook {
@@ -34,13 +32,12 @@ impl Webhook {
         Self { url, tls: Tls::default() }
     }
 
-    /// The request with the last `count` notifications of a message.
-    pub(super) fn request(&self, message: &Message, count: usize) -> http::Result<Request<Full<Bytes>>> {
+    pub(super) fn request(&self, message: &Message) -> http::Result<Request<Full<Bytes>>> {
         let url = self.url.expose();
         let body = if url.host() == Some(TEXT_ONLY_HOST) {
             json!({ "text": message.text(TEXT_BYTES) }).to_string()
         } else {
-            message.json_of_last(count)
+            message.to_json()
         };
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         Request::post(format!("{}{query}", url.path()))
@@ -51,23 +48,7 @@ impl Webhook {
     }
 
     pub(super) async fn post(&self, message: &Message) -> Result<(), DeliveryError> {
-        let count = message.notifications.len();
-        match self.post_last(message, count).await {
-            // Servers refuse a large body with various codes. The text about a large outage must arrive all the same.
-            Err(error) if error.retry_after.is_none() && count > FEW_NOTIFICATIONS => {
-                tracing::warn!(
-                    count,
-                    error = error.message,
-                    "the webhook refused a large message; shortening its JSON"
-                );
-                self.post_last(message, FEW_NOTIFICATIONS).await
-            }
-            result => result,
-        }
-    }
-
-    async fn post_last(&self, message: &Message, count: usize) -> Result<(), DeliveryError> {
-        let request = self.request(message, count);
+        let request = self.request(message);
         let request = request.map_err(|error| DeliveryError { message: error.to_string(), retry_after: None })?;
         let url = self.url.expose();
         let (host, is_tls) =
@@ -84,12 +65,7 @@ impl Webhook {
         } else {
             exchange(stream, request).await
         };
-        let response = response.map_err(|error| DeliveryError {
-            message: format!("no HTTP answer: {error}"),
-            // Some servers refuse a large body by closing the connection.
-            retry_after: (count <= FEW_NOTIFICATIONS).then_some(Duration::ZERO),
-        })?;
-        check_status(&response)
+        check_status(&response.map_err(|error| DeliveryError::temporary(format!("no HTTP answer: {error}")))?)
     }
 }
 

@@ -92,7 +92,7 @@ impl Test {
         let test = Notification::new(Kind::Test, system_time_ms(), "this is a test; notifications arrive here");
         let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
         let url = config.and_then(|config| super_url::stored(&config).into_iter().next().or(config.public_url));
-        let message = Message { notifications: vec![test.linked_to(url.as_deref())], dropped: 0 };
+        let message = Message { notifications: vec![test.linked_to(url.as_deref())], ..Message::default() };
         let (mut delivered, mut errors) = (Vec::new(), Vec::new());
         for hook in hooks {
             match hook.deliver(&message).await {

@@ -19,6 +19,8 @@ use serde::{Deserialize, Serialize};
 /// What the leader has reported about members.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct ReportedMembers {
+    /// The incarnation of the cluster whose rounds `outages` counts.
+    genesis: [u8; 16],
     outages: ReportedOutages,
     /// The members with an early warning that has not ended.
     warnings: BTreeSet<Key>,
@@ -32,9 +34,11 @@ impl ReportedMembers {
     pub fn after_round(&mut self, state: &State) -> Vec<Notification> {
         let meta = &state.meta;
         let round = Round { number: meta.settled.0, time_ms: meta.settled_ms, interval_ms: meta.settings.interval_ms };
-        let last = self.outages.last_round();
-        // A super that starts applies old rounds again. After a restore, old numbers return with new times.
-        if round.number <= last.number && round.time_ms <= last.time_ms {
+        // A super that starts applies old rounds again. After a restore, old numbers are new rounds.
+        if self.genesis != meta.cluster.genesis.0 {
+            self.genesis = meta.cluster.genesis.0;
+            self.is_unsaved = true;
+        } else if round.number <= self.outages.last_round().number {
             return Vec::new();
         }
         let mut all = self.follow_keys(state);

@@ -248,3 +248,14 @@ fn a_node_that_left_weeks_ago_is_no_news_and_neither_is_its_removal() {
         assert_eq!(Vec::from_iter(all.iter().map(|sent| sent.kind)), expected);
     }
 }
+
+#[test]
+fn reports_continue_after_a_restore_to_an_earlier_round_and_time() {
+    let mut operated = Operated::new();
+    let mut restored = operated.cluster.clone();
+    restored.state.meta.cluster.genesis.0[0] ^= 1;
+    operated.rounds(20);
+    assert_eq!(operated.fail(4), [Kind::Down]);
+    operated.cluster = restored;
+    assert_eq!(operated.rounds(4), [Kind::Up]);
+}

@@ -2,7 +2,7 @@ use kernel::Standing;
 use serde_json::json;
 
 use super::*;
-use crate::notify::Kind::{Down, Gone, Up};
+use crate::notify::Kind::{self, Down, Gone, Up};
 use crate::view::{Cause, CauseKind, ListMembership, NodeDetail};
 
 fn key(number: usize) -> NodeId {
@@ -153,4 +153,13 @@ fn the_end_of_a_suspension_is_news_only_if_it_outlasts_the_outage() {
         assert_eq!(is_symptom(reported, rounds, Standing::Good), !is_news);
         assert!(!is_symptom(reported, rounds, Standing::Suspended), "no outage explains this one");
     }
+}
+
+#[test]
+fn an_old_outage_that_an_upgrade_finds_has_neither_a_beginning_nor_an_end() {
+    let reported = &mut ReportedOutages::default();
+    play(reported, &[".x"], 1_000);
+    let old = Reading { has_left_long_ago: true, ..reading(key(0), ".xx", 1_000) };
+    assert_eq!(reported.update(&[old], Round { number: 3, time_ms: 3_000, interval_ms: 1_000 }), []);
+    assert_eq!(play(reported, &[".xxx...."], 1_000), []);
 }

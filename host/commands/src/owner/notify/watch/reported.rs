@@ -132,7 +132,7 @@ impl Reported {
 
 #[cfg(test)]
 mod tests {
-    use api::view::{Cause, CauseKind, NodeState, NodeView, OutageView};
+    use api::view::{Cause, CauseKind, ListMembership, NodeState, NodeView, OutageView};
 
     use super::*;
     use crate::text::testing::KEY;
@@ -166,6 +166,8 @@ mod tests {
             reported = restarted(&reported);
             let mut detail = NodeDetail::default();
             detail.node.state.state = state;
+            let dropped = state == Some(NodeState::Dropped);
+            detail.node.list = Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped });
             detail.node.standing = Some("good".into());
             if state == Some(NodeState::Down) {
                 let cause = Cause::new(CauseKind::NoConnection, None);
@@ -191,6 +193,8 @@ mod tests {
         assert_eq!(texts(Some(NodeState::Down)), []);
         assert_eq!(texts(Some(NodeState::Up)), [Kind::Up]);
         assert_eq!(texts(Some(NodeState::Down)), [Kind::Down]);
+        assert_eq!(texts(Some(NodeState::Dropped)), [Kind::Gone]);
+        assert_eq!(texts(Some(NodeState::Down)), [Kind::Resolved, Kind::Down]);
         assert_eq!(texts(None), [Kind::Gone]);
     }
 
