@@ -19,6 +19,7 @@ use crate::nodes::pool::PoolCache;
 use crate::nodes::queue_order::QueueOrders;
 use crate::points::statement_trees::StatementTrees;
 use crate::response::{Freshness, ReadResponse};
+use crate::round_cache::RoundCache;
 
 type StateRead = Box<dyn FnOnce(&State) -> AnyValue + Send>;
 /// Reads history, and returns the step that completes the result from the state.
@@ -28,6 +29,8 @@ type HistoryRead = Box<dyn FnOnce(&Store) -> Result<StateRead, StoreError> + Sen
 #[derive(Default)]
 pub struct Caches {
     pub pool: PoolCache,
+    pub recent_outages: RoundCache,
+    pub uptimes: RoundCache,
     pub queue_orders: QueueOrders,
     pub statement_trees: StatementTrees,
 }

@@ -46,9 +46,9 @@ pub use stored::StoredChecks;
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 use supernode::early_warnings::EarlyWarnings;
 use supernode::group::Group;
+use supernode::outages::OutageReader;
 use supernode::refused_members::RefusedMembers;
 
-use crate::outages::read::OutageReader;
 use crate::rounds::days::{DailyPresence, expected_rounds};
 
 /// Short access to a state that may change between two calls.
@@ -253,7 +253,7 @@ pub fn explain(
                 moves: moves.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
             }),
             now: Situation {
-                state: StateView::of(&node, &member, latest_checks.as_ref(), pool_entry.is_some(), state),
+                state: StateView::of(&node, &member, latest_checks.as_ref(), state),
                 warning: warnings.of(state, &node).map(|warning| warning.text),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
                 refused: refused.limit(&node, state),

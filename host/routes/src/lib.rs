@@ -28,6 +28,7 @@ mod operate;
 mod part;
 mod path;
 mod response;
+mod round_cache;
 mod short_ids;
 mod signed;
 mod sorted;

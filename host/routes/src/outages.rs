@@ -1,6 +1,5 @@
-//! The routes of outages. [`read`] finds them, and [`recent`] sums them up for the first page.
+//! The routes of outages. [`supernode::outages`] finds them, and [`recent`] sums them up for the first page.
 
-pub mod read;
 pub mod recent;
 
 use api::period::Period;
@@ -10,16 +9,16 @@ use axum::extract::State;
 use kernel::NodeId;
 use kernel::State as Cluster;
 use kernel::members::Member;
-use read::Selection;
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, page_links};
+use supernode::outages::{Selection, view};
 
 use crate::App;
 use crate::nodes::labels::LabelFilters;
 use crate::nodes::no_member;
-use crate::response::ReadResponse;
+use crate::response::{ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_node};
 
 list_query! {
@@ -43,7 +42,8 @@ list_query! {
 /// Lists the outages of the last 90 days: when each node did not serve, and why.
 ///
 /// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 100,000
-/// outages at most, so a page can be short or empty although the list continues.
+/// outages at most, so a page can be short or empty although the list continues. An outage moves towards the start
+/// when it ends, so only paging with `before` is sure to meet it.
 #[utoipa::path(get, path = "/v1/outages", tag = "read", params(OutagesQuery), responses((status = 200, body = OutageList)))]
 pub async fn outages(
     State(app): State<App>,
@@ -80,7 +80,7 @@ pub async fn outages(
         freshness,
         move |store| reader.page(store, period, seek, limit),
         |page, state| OutageList {
-            outages: page.items.iter().map(|row| read::view(row, state)).collect(),
+            outages: page.items.iter().map(|row| view(row, state)).collect(),
             links: page_links(&page),
         },
     )
@@ -97,9 +97,12 @@ fn current_key(key: &NodeId, state: &Cluster) -> Result<NodeId, Problem> {
 pub async fn page_outages(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
-) -> Result<ReadResponse<RecentOutages>, Problem> {
+) -> Result<ReadResponse<Rendered>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let add = |selection: &mut Selection, node: &NodeId, member: &Member, _: &Cluster| selection.add(node, member);
-    let reader = app.fold_members(freshness, Selection::new(false), add, Selection::into_reader).await?.body;
-    app.history(freshness, move |store| recent::Recent::read(&reader, store), recent::Recent::into_view).await
+    let read = async {
+        let reader = app.fold_members(freshness, Selection::new(false), add, Selection::into_reader).await?.body;
+        app.history(freshness, move |store| recent::Recent::read(&reader, store), recent::Recent::into_view).await
+    };
+    app.caches.recent_outages.get(&app, freshness, read).await
 }

@@ -160,6 +160,7 @@ impl SetupService {
             (state.members.get(&node).cloned(), StateView::report(&node, None, state), state.meta.settled)
         });
         let member = member.ok_or_else(|| Status::permission_denied("only members have incidents"))?;
+        let outages = self.group.read(|state| outages::OutageReader::of_member(&node, &member, state));
         let permit = Arc::clone(&self.incident_reads).try_acquire_owned();
         let (permit, store) = (permit.map_err(|_| unavailable("the super is busy; retry"))?, Arc::clone(&self.store));
         // The permit moves along, because the read goes on if the caller hangs up.
@@ -168,7 +169,7 @@ impl SetupService {
             Ok::<_, StoreError>(pb::LastIncidentAnswer {
                 settled: settled.0,
                 incident: incident::read_last(&store, node, member.hot.standing)?.map(write_incident),
-                outages: outages::read_latest(&store, &member)?.iter().map(write_outage).collect(),
+                outages: outages.latest(&store)?.iter().map(write_outage).collect(),
                 state: report.as_ref().map(write_state),
             })
         });

@@ -8,9 +8,9 @@ use clap::Args;
 use kernel::policies::columns::DecisionInputs;
 use kernel::{Command, FeatureLevel, Settings};
 use routes::explain::{Reader, explain};
-use routes::outages::read::Selection;
 use routes::outages::recent::Recent;
 use store::{Disk, Store};
+use supernode::outages::Selection;
 
 use crate::cluster::{BenchCluster, DefaultPolicies};
 use crate::figures::{Samples, print_head, print_target};

@@ -99,6 +99,10 @@ fn all_data_of_every_format_is_readable() {
             assert_eq!((&now["claimed"], &now["penalties"]), (&then["claimed"], &then["penalties"]));
             assert!(now["earned"].as_i64() >= then["earned"].as_i64(), "{now}, was {then}");
         }
+        if format.join("expected/outages.json").exists() {
+            let outages = get(&site.api, "/v1/outages?node=follower-2");
+            assert!(contains_fields(&outages, &expected(&format, "outages")), "{outages}");
+        }
         if format.join("expected/payout.json").exists() {
             check_payout(&format, &site);
         }

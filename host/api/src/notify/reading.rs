@@ -60,7 +60,7 @@ impl Reading {
             name: name_of(cluster, node),
             list: ListMembership::of(member),
             url: url_of(member, cluster),
-            state: Some(NodeState::of(node, member, cluster.is_in_pool(member), cluster)),
+            state: Some(NodeState::of(node, member, cluster)),
             is_warned: member.hot.standing == Standing::Warned,
             outage: outage.map(|outage| OutageView::of(outage, now_ms)),
             is_confirmed: member.confirmed_outage().is_some(),

@@ -120,7 +120,9 @@ impl Cause {
     /// What failed at the beginning of an outage.
     pub fn of_outage(cause: &OutageCause) -> Self {
         match cause {
-            OutageCause::FailedCheck { text, .. } => Self::new(CauseKind::FailedCheck, Some(text)),
+            OutageCause::FailedCheck { .. } | OutageCause::FailedExchange { .. } => {
+                Self::new(CauseKind::FailedCheck, cause.check_text().as_deref())
+            }
             OutageCause::NoAnswer => Self::new(CauseKind::Silent, None),
             OutageCause::NoConnection => Self::new(CauseKind::NoConnection, None),
             OutageCause::Stopped => Self::new(CauseKind::Stopped, None),
@@ -147,10 +149,8 @@ impl Cause {
     pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
         // A super that has just started has no checks in memory, and a banned member gets none.
-        let check = checks.and_then(MemberChecks::failure).or_else(|| match &member.lasting_outage()?.cause {
-            OutageCause::FailedCheck { text, .. } => Some(text.as_str()),
-            _ => None,
-        });
+        let recorded = member.lasting_outage().and_then(|outage| outage.cause.check_text());
+        let check = checks.and_then(MemberChecks::failure).or(recorded.as_deref());
         if !Self::concerns(node, member, state) {
             return None;
         }

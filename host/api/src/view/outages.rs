@@ -15,8 +15,7 @@ pub struct OutageView {
     pub round: u64,
     /// The start of that round, ms since 1970.
     pub from_ms: u64,
-    /// When the node served again, left the network, or began or ended maintenance, ms since 1970; null while the
-    /// outage lasts.
+    /// The end of its last failed round, ms since 1970; null while the outage lasts.
     pub until_ms: Option<u64>,
     /// The time without service, up to the last settled round, ms.
     pub duration_ms: u64,

@@ -99,7 +99,7 @@ impl Secret {
             let Some(rest) = strip_byte(bytes, byte) else {
                 // The cut can be inside an escape sequence.
                 let is_at_end = matches!(bytes, [] | [b'%' | b'\\', ..]) && bytes.len() < br"\u0000".len();
-                return (may_be_cut && is_at_end && matched >= MIN_BYTES).then_some(&[]);
+                return if may_be_cut && is_at_end && matched >= MIN_BYTES { Some(&[]) } else { None };
             };
             bytes = rest;
         }

@@ -122,6 +122,7 @@
 //!   records of the day.
 //! - Each super reports its config file, and the state decides which edits apply.
 //! - A check's request can have a placeholder for the supers' secret.
+//! - Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
 
 use alloc::string::ToString;
 use core::fmt;

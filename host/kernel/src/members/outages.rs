@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::checks::result::Verdict;
 use crate::members::{Absence, Member, QueueState};
 use crate::round::Report;
 use crate::round::blame::ExcuseKind;
@@ -44,6 +45,7 @@ pub enum OutageKind {
 /// What failed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum OutageCause {
+    /// The component rejected the reply.
     #[n(0)]
     FailedCheck {
         /// The reason with its value. It is stored, because an outage can outlive the component.
@@ -66,9 +68,26 @@ pub enum OutageCause {
     /// The cluster does not accept its protocol version.
     #[n(5)]
     Outdated,
+    /// The host ended the check. Its wording is not stored, because all releases must reach the same state.
+    #[n(6)]
+    FailedExchange {
+        #[n(0)]
+        reason: u16,
+        #[n(1)]
+        value: i64,
+    },
 }
 
 impl OutageCause {
+    /// Why the check failed; `None` for other causes.
+    pub fn check_text(&self) -> Option<String> {
+        match *self {
+            Self::FailedCheck { ref text, .. } => Some(text.clone()),
+            Self::FailedExchange { reason, value } => Some(Verdict { reason, value, ..Verdict::default() }.text(&[])),
+            Self::NoAnswer | Self::NoConnection | Self::Stopped | Self::Banned | Self::Outdated => None,
+        }
+    }
+
     /// Equal for the causes that people take for the same, such as "2 days behind" and "3 days behind".
     pub fn likeness(&self) -> Self {
         if let Self::FailedCheck { timed_reason: Some(reason), .. } = self {
@@ -87,7 +106,7 @@ pub struct Outage {
     /// The start of that round, ms since 1970.
     #[n(1)]
     pub from_ms: u64,
-    /// The start of the round that ended it; `None` while it lasts.
+    /// The end of its last failed round; `None` while it lasts.
     #[n(2)]
     pub until_ms: Option<u64>,
     #[n(3)]
@@ -174,6 +193,9 @@ pub struct Outages {
     /// Today's ended outages beyond [`OUTAGES_PER_DAY`], as one.
     #[n(7)]
     pub surplus: Option<Outage>,
+    /// The end of its last failed round, if nobody could look since.
+    #[n(8)]
+    unobserved_ms: Option<u64>,
 }
 
 /// What a round shows about a member.
@@ -292,10 +314,11 @@ impl State {
         let mut outages = before.cloned().unwrap_or_default();
         // The last settlement is long ago if the supers were down.
         let start_ms = self.meta.settled_ms.max(now_ms.saturating_sub(self.meta.settings.interval_ms));
+        let failed_ms = outages.unobserved_ms.take().unwrap_or(u64::MAX).min(self.meta.settled_ms);
         match sign {
-            Sign::Nothing => {}
+            Sign::Nothing => outages.unobserved_ms = outages.lasting.as_ref().map(|_| failed_ms),
             Sign::Ended => {
-                outages.end(start_ms);
+                outages.end(failed_ms);
                 outages.failed_rounds = 0;
                 outages.down_rounds = 0;
             }
@@ -372,6 +395,9 @@ impl State {
         if facts.observation == Observation::FailedCheck {
             let checks = report.checks.as_deref();
             let verdict = checks.and_then(|checks| checks.result(at)).unwrap_or_default().verdict;
+            if !verdict.is_by_component() {
+                return OutageCause::FailedExchange { reason: verdict.reason, value: verdict.value };
+            }
             let policy = checks.and_then(|checks| self.policies.get(&checks.policy?));
             let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
             let timed_reason = verdict.time_unit_us(reasons).map(|_| verdict.reason);

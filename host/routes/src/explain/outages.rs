@@ -6,11 +6,10 @@ use api::view::explanation::{Explanation, OutageSum};
 use kernel::base::format::{format_duration, pluralize};
 use kernel::members::outages::OutageKind;
 use store::{Store, StoreError};
+use supernode::outages::OutageReader;
 
 use super::spans::Sentence;
-use crate::outages::read::OutageReader;
 
-const LATEST: usize = 5;
 const WEEK_MS: u64 = 7 * 24 * 3_600_000;
 /// More than a member can have in a week.
 const MAX_IN_WEEK: usize = 1_000;
@@ -27,8 +26,7 @@ pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageVi
             sum.duration_ms += row.outage.duration_ms(now_ms).min(in_week_ms);
         }
     }
-    let latest = reader.page(store, Period::ALL, None, LATEST)?.items;
-    Ok((latest.iter().rev().map(|row| OutageView::of(&row.outage, now_ms)).collect(), sum))
+    Ok((reader.latest(store)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect(), sum))
 }
 
 pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {

@@ -8,8 +8,7 @@ use api::view::{Cause, CauseCount, OutageGroup, RecentOutages};
 use kernel::State;
 use kernel::members::outages::{OutageKind, OutageRow, together};
 use store::{Store, StoreError};
-
-use super::read::{self, OutageReader};
+use supernode::outages::{OutageReader, view};
 
 const RECENT_MS: u64 = 24 * 3_600_000;
 const MAX_ENDED: usize = 20_000;
@@ -53,7 +52,7 @@ impl Recent {
 
     pub fn into_view(self, state: &State) -> RecentOutages {
         let named = |(group, rows): (OutageGroup, Vec<OutageRow>)| OutageGroup {
-            outages: rows.iter().map(|row| read::view(row, state)).collect(),
+            outages: rows.iter().map(|row| view(row, state)).collect(),
             ..group
         };
         let groups = self.groups.into_iter().map(named).collect();

@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn rows_round_trip() {
-        check::round_trip(any, |row| encode(TABLE, row), |bytes| decode_row(&[], bytes), "0000000000000000");
+        check::round_trip(any, |row| encode(TABLE, row), |bytes| decode_row(&[], bytes), "4424eb8b46cedad7");
     }
 
     #[test]

@@ -58,14 +58,15 @@ pub fn write_outage(outage: &Outage) -> pb::Outage {
         OutageKind::Doubtful => Kind::Doubtful,
         OutageKind::Maintenance => Kind::Maintenance,
     };
-    let (cause, check) = match &outage.cause {
-        OutageCause::NoAnswer => (Cause::NoAnswer, ""),
-        OutageCause::NoConnection => (Cause::NoConnection, ""),
-        OutageCause::FailedCheck { text, .. } => (Cause::FailedCheck, text.as_str()),
-        OutageCause::Stopped => (Cause::Stopped, ""),
-        OutageCause::Banned => (Cause::Banned, ""),
-        OutageCause::Outdated => (Cause::Outdated, ""),
+    let cause = match &outage.cause {
+        OutageCause::NoAnswer => Cause::NoAnswer,
+        OutageCause::NoConnection => Cause::NoConnection,
+        OutageCause::FailedCheck { .. } | OutageCause::FailedExchange { .. } => Cause::FailedCheck,
+        OutageCause::Stopped => Cause::Stopped,
+        OutageCause::Banned => Cause::Banned,
+        OutageCause::Outdated => Cause::Outdated,
     };
+    let check = &outage.cause.check_text().unwrap_or_default();
     pb::Outage {
         round: outage.round.0,
         from_ms: outage.from_ms,

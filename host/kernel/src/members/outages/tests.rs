@@ -130,3 +130,12 @@ fn a_rewind_of_the_time_leaves_no_outage_in_the_future() {
     jump(&mut world, -7_200_000);
     assert_eq!(member(&world).lasting_outage().unwrap().from_ms, true_ms + 20_000);
 }
+
+#[test]
+fn time_without_observations_does_not_prolong_an_outage() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let mut rows = play(&mut world, "-....+-");
+    world.now_ms += 8 * 3_600_000;
+    rows.extend(play(&mut world, "+"));
+    assert_eq!(kinds_and_seconds(&rows), [(OutageKind::Down, 10); 2]);
+}

@@ -175,3 +175,19 @@ async fn hidden_addresses_reach_only_operators_and_their_own_keys() {
     assert_eq!(rig.read("/v1/payouts/jan/rows?search=account").await["rows"], json!([]));
     assert_eq!(rig.get("/v1/payouts/jan/rows?format=csv").await.code(), "no_token");
 }
+
+#[tokio::test]
+async fn a_key_sees_only_the_outages_of_its_own_nodes() {
+    let mut rig = rig().await;
+    for down in [&[1, 2][..], &[], &[2]] {
+        rig.settle(down).await;
+    }
+    let (get, token) = (private(&rig), token(&rig, OWNER));
+    for (query, names) in [("", json!(["follower-1"])), ("?node=follower-2", json!([])), ("?node=nobody", json!([]))] {
+        assert_eq!(
+            column(&get(&token, &format!("/v1/outages{query}")).await.ok()["outages"], "name"),
+            names,
+            "{query}"
+        );
+    }
+}

@@ -37,6 +37,7 @@ async fn outages_are_selected_by_node_label_and_time() {
     assert_eq!(nodes(&rig, "label=country=nz").await, json!([2, 3].map(id)));
     assert_eq!(nodes(&rig, "list=mirrors").await, json!([]));
     assert_eq!(nodes(&rig, &format!("from={}&to={}", time(25), time(45))).await, json!([2, 1].map(id)));
+    assert_eq!(nodes(&rig, &format!("from={}&after=0", time(25))).await, json!([2, 1, 3].map(id)));
     assert_eq!(rig.get(&format!("/v1/outages?node={}", id(99))).await.code(), "unknown_node");
     assert_eq!(rig.get("/v1/outages?from=yesterday").await.code(), "bad_query");
 }
@@ -68,6 +69,15 @@ async fn the_first_page_has_one_group_for_outages_that_began_together_and_forget
     assert_eq!((column(&groups, "nodes"), column(&groups, "lasting")), (json!([1, 6]), json!([1, 0])));
     assert_eq!(column(&groups, "until_ms"), json!([null, start_ms + 20_000]));
     assert_eq!((&groups[1]["causes"][0]["count"], groups[1]["outages"].as_array().unwrap().len()), (&json!(6), 5));
-    rig.settle_at(&[], start_ms + 25 * 3_600_000).await;
+    rig.settle_at(&[7], start_ms + 25 * 3_600_000).await;
+    rig.settle_at(&[], start_ms + 26 * 3_600_000).await;
     assert_eq!(column(&rig.read("/v1/page/outages").await["groups"], "nodes"), json!([1]));
+}
+
+#[tokio::test]
+async fn a_row_that_never_passed_has_an_outage_in_its_list() {
+    let rig = super::listed_texts::with_checked_list().await;
+    let outages = rig.read("/v1/outages?list=mirrors").await["outages"].clone();
+    assert_eq!((column(&outages, "name"), &outages[0]["never_served"]), (json!(["c.org"]), &json!(true)));
+    assert_eq!(outages[0]["cause"]["text"], "failed its check: answered 404");
 }

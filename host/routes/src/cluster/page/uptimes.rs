@@ -15,7 +15,7 @@ use store::{PRESENCE_DAYS, Store};
 use utoipa::ToSchema;
 
 use crate::App;
-use crate::response::ReadResponse;
+use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::rounds::days::expected_rounds;
 
 const DAY_MS: u64 = 86_400_000;
@@ -56,8 +56,12 @@ impl Members {
 pub async fn page_uptimes(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
-) -> Result<ReadResponse<PageUptimes>, Problem> {
+) -> Result<ReadResponse<Rendered>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
+    app.caches.uptimes.get(&app, freshness, read(&app, freshness)).await
+}
+
+async fn read(app: &App, freshness: Freshness) -> Result<ReadResponse<PageUptimes>, Problem> {
     let with_time = |members: Members, state: &Cluster| (members, state.meta.stamp_ms);
     let (members, stamp_ms) = app.fold_members(freshness, Members::default(), Members::add, with_time).await?.body;
     let today = app.part.group.now_ms().max(stamp_ms) / DAY_MS;
