@@ -81,7 +81,7 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
         (api, &node, ".stat", "Uptime"),
         (api, "policies/reward", ".card", "points_per_round"),
         (api, "policies/check", ".card", "/lastsync"),
-        (api, "pool", ROW, "follower-1"),
+        (api, "nodes?state=in-pool", ROW, "follower-1"),
         (api, "outages", "h1", "Outages"),
         (api, "supers", "td", "leader"),
         (api, "records", "td", "signed"),

@@ -35,7 +35,7 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.sign_in(&admin_token(&site.folder.join("data")));
     tab.see(".setting a", "Choose a check first");
     tab.wait_for("!document.querySelector('.setting button')");
-    tab.open(&site.api, "pool");
+    tab.open(&site.api, "nodes?state=in-pool");
     tab.click(".notice a", "Set up checks");
 
     tab.click(".steps button", "Choose…");
@@ -138,7 +138,7 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.see(".notice", "fail together");
     tab.click(".notice a", "Show the reasons");
     tab.see(ROW, MARKUP);
-    tab.open(api, "pool");
+    tab.open(api, "nodes?state=in-pool");
     tab.see(".notice", "The pool is old");
     tab.see(ROW, "follower-1");
 

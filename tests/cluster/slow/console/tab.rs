@@ -124,7 +124,8 @@ impl Tab {
             "Log.entryAdded" => event["params"]["entry"]["level"] == "error",
             "Network.requestWillBeSent" => {
                 let url = event["params"]["request"]["url"].as_str().unwrap();
-                !url.trim_start_matches("blob:").starts_with(&format!("http://{HOST}:"))
+                // The browser's own icon in a field for dates is a `data:` URL.
+                !url.starts_with("data:") && !url.trim_start_matches("blob:").starts_with(&format!("http://{HOST}:"))
             }
             _ => false,
         };

@@ -136,7 +136,8 @@ fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {
     let other_scheme = "import('./console/parts/basics.js').then(({ urlLink }) => urlLink('ntp://example.org'))";
     assert_eq!(tab.0.evaluate(other_scheme).unwrap(), "ntp://example.org", "only web URLs become links");
 
-    tab.open(api, "pool?class=0&q=basel,bonn");
+    // This address redirects, so `open` would wait for it in vain.
+    tab.wait_for("location.hash = '#/pool?class=0&q=basel,bonn'");
     tab.wait_for(&format!("{NAMES}.join() === 'basel'"));
     tab.open(api, "nodes?label=country=CH&list=main");
     tab.see("[href*='format=urls'][href*=CH][href*=main]", "Mirror list");
