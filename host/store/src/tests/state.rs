@@ -58,11 +58,13 @@ fn the_player_writes_every_kind_of_row() {
         "Memory",
         "Meta",
         "Move",
+        "Outage",
         "Policy",
         "Profile",
         "Round",
         "Slot",
         "Upload",
+        "Usage",
         "Validators",
         "Wallet",
     ];
