@@ -39,7 +39,7 @@ fn console_commands_work() {
     type_and_expect(&mut demo, "help", &["swap"]);
     type_and_expect(&mut demo, "dance", &["help"]);
     type_and_expect(&mut demo, "kill follower-9", &["follower-9"]);
-    type_and_expect(&mut demo, "overclaim follower-2", &["penalty"]);
+    type_and_expect(&mut demo, "overclaim follower-2", &["shows the penalty"]);
     type_and_expect(&mut demo, "kill follower-1", &["follower-1"]);
     until("follower-1 to be suspended or banned", || {
         let nodes = get(&api, "/v1/nodes?limit=100");

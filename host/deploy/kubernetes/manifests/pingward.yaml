@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.9.0
   annotations:
-    checksum/pod: "f78185dad3a985b208f35b3371400c01d083be3533128f9e9feb5202afe9b1a4"
+    checksum/pod: "9b1592a5ede48104c88b643c1dcc952f30c3be225f949a0292b8c84cdb2c30e1"
 spec:
   replicas: 3
   serviceName: pingward-super-headless

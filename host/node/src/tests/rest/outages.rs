@@ -69,9 +69,8 @@ async fn the_first_page_has_one_group_for_outages_that_began_together_and_forget
     assert_eq!((column(&groups, "nodes"), column(&groups, "lasting")), (json!([1, 6]), json!([1, 0])));
     assert_eq!(column(&groups, "until_ms"), json!([null, start_ms + 20_000]));
     assert_eq!((&groups[1]["causes"][0]["count"], groups[1]["outages"].as_array().unwrap().len()), (&json!(6), 5));
-    rig.settle_at(&[7], start_ms + 25 * 3_600_000).await;
-    rig.settle_at(&[], start_ms + 26 * 3_600_000).await;
-    assert_eq!(column(&rig.read("/v1/page/outages").await["groups"], "nodes"), json!([1]));
+    rig.settle_at(&[8, 9], start_ms + 25 * 3_600_000).await;
+    assert_eq!(column(&rig.read("/v1/page/outages").await["groups"], "nodes"), json!([2]));
 }
 
 #[tokio::test]
