@@ -32,7 +32,7 @@ rolling restart while the group changes. Running supers reload the lists, and ad
   {{- $_ := set $config "cluster" (omit $config.cluster "supers" "validators" "accept_versions" "admission") }}
 {{- end }}
 {{- if eq .role "super" }}
-  {{- $filter := pick ($config.checks | default dict) "allow_networks" "allow_ports" }}
+  {{- $filter := pick ($config.checks | default dict) "allow_networks" "allow_ports" "secret_file" }}
   {{- $config = pick $config "node" "listen" "cluster" "notify" "rest" "history" }}
   {{- if $filter }}
     {{- $_ := set $config "checks" $filter }}
