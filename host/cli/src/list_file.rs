@@ -18,13 +18,14 @@ use commands::failure::Failure;
 use commands::files::read_text;
 use kernel::members::list::rows::{InputRow, ListRow, prepare};
 
+pub use self::columns::names;
 use self::skipped::Reason;
 pub use self::skipped::SkippedLines;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;
-const FORMS: &str =
-    "use CSV or JSON with a column `url`, or one URL per line, such as https://mirror.example.org/debian";
+const FORMS: &str = "use CSV or JSON with a column `url`, or one URL per line, such as https://mirror.example.org/debian or \
+     ntp://time.example.org";
 
 /// The options that say how to read a list.
 #[derive(Clone, Debug, Default, Args)]
@@ -62,6 +63,8 @@ pub struct ListFile {
     /// The line at which each row begins, from 1.
     lines: Vec<usize>,
     pub skipped: SkippedLines,
+    /// The ids of the skipped rows whose URL cannot be read. A sync must not drop their members.
+    pub unreadable_ids: Vec<String>,
     /// The keys of the labels that the rows can have.
     pub label_keys: Vec<String>,
     /// What the reader has left out besides rows, and how to change that.
@@ -81,7 +84,7 @@ impl ListFile {
         let records = read_records(&lines.join("\n"), reading)?;
         let layout = columns::Layout::choose(&records, options)?;
         let Records { rows, skipped, mut notes, .. } = records;
-        if rows.is_empty() && skipped.has(Reason::Commented) {
+        if rows.iter().all(|record| record.url.is_err()) && skipped.has(Reason::Commented) {
             return Err(Failure::new(
                 "every URL in the file is commented out",
                 "to read them, add --include-commented",
@@ -90,7 +93,11 @@ impl ListFile {
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
         for record in rows {
-            match without_variables(&record.url) {
+            if layout.is_inactive(&record) {
+                list.skipped.add(Reason::Inactive, record.line);
+                continue;
+            }
+            match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
                 Ok(url) => {
                     list.lines.push(record.line);
                     list.rows.push(InputRow {
@@ -99,7 +106,10 @@ impl ListFile {
                         labels: layout.labels(&record),
                     });
                 }
-                Err(reason) => list.skipped.add(reason, record.line),
+                Err(reason) => {
+                    list.skipped.add(reason, record.line);
+                    list.unreadable_ids.extend(layout.id(&record));
+                }
             }
         }
         Ok(list)
@@ -134,7 +144,7 @@ struct Records {
 #[derive(Debug)]
 struct Record {
     line: usize,
-    url: String,
+    url: Result<String, Reason>,
     /// The cells that have a value, each with its index in [`Records::columns`].
     cells: Vec<(usize, String)>,
 }

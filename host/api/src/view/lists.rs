@@ -147,6 +147,9 @@ pub struct ListSynced {
     pub changes: Vec<ListChange>,
     /// The rows that change nothing, by reason.
     pub skipped: Vec<SkippedRows>,
+    /// The ids of the members that keep their URL and labels, because their rows are skipped. These rows need a correction.
+    #[serde(default)]
+    pub not_updated: Vec<String>,
     /// What an operator should know first.
     pub warnings: Vec<String>,
     /// Is the same for two syncs with the same changes.
@@ -216,6 +219,7 @@ impl ListSynced {
             unchanged: plan.unchanged as u64,
             changes: changes.collect(),
             skipped: SkippedRows::all_of(&plan.skipped),
+            not_updated: plan.not_updated.clone(),
             warnings: Vec::new(),
             preview_digest: plan.digest().to_string(),
         }

@@ -6,6 +6,7 @@ use commands::failure::Failure;
 use kernel::base::plain;
 use kernel::members::labels::{LABELS, Labels, WEIGHT};
 
+use super::skipped::Reason;
 use super::{ColumnOptions, ReadingOptions, Record, Records};
 use crate::spreadsheet::whole_number;
 
@@ -16,6 +17,9 @@ const URL_KEYS: [&str; 10] =
     ["url", "urls", "uri", "base_url", "baseurl", "mirror_url", "mirror", "server", "endpoint", "address"];
 /// The labels of a file that has too many columns. Such a file is usually a status report, whose other columns change.
 const USUAL_LABELS: [&str; 5] = ["country", "country_code", "region", "continent", "weight"];
+/// The keys of columns that can switch a row off, and the values that do so.
+const SWITCH_KEYS: [&str; 2] = ["active", "enabled"];
+const OFF_VALUES: [&str; 6] = ["false", "f", "no", "n", "off", "0"];
 /// Most names in a message.
 const SHOWN_NAMES: usize = 20;
 
@@ -58,6 +62,8 @@ pub fn names(names: &[impl AsRef<str>]) -> String {
 #[derive(Debug, Default)]
 pub struct Layout {
     id: Option<usize>,
+    /// The columns that can switch a row off.
+    switches: Vec<usize>,
     /// Each label's key and column.
     labels: Vec<(String, usize)>,
     pub notes: Vec<String>,
@@ -84,7 +90,8 @@ impl Layout {
             Some(name) => Some(find("--id-column", name)?),
             None => find_column(&keys, "id")?,
         };
-        let mut layout = Self { id, ..Self::default() };
+        let switches = keys.iter().enumerate().filter(|(_, key)| SWITCH_KEYS.contains(&key.as_str()));
+        let mut layout = Self { id, switches: switches.map(|(at, _)| at).collect(), ..Self::default() };
         if options.labels.is_empty() {
             layout.take_further_columns(records, &keys)?;
         } else if options.labels != [NONE] {
@@ -108,7 +115,8 @@ impl Layout {
 
     fn take_further_columns(&mut self, records: &Records, keys: &[String]) -> Result<(), Failure> {
         let mut values: Vec<Vec<&str>> = vec![Vec::new(); keys.len()];
-        for (column, value) in records.rows.iter().flat_map(|record| &record.cells) {
+        for (column, value) in records.rows.iter().filter(|record| record.url.is_ok()).flat_map(|record| &record.cells)
+        {
             values.get_mut(*column).into_iter().for_each(|values| values.push(value));
         }
         let columns = keys.iter().zip(&values).enumerate();
@@ -139,6 +147,15 @@ impl Layout {
 
     pub fn label_keys(&self) -> Vec<String> {
         self.labels.iter().map(|(key, _)| key.clone()).collect()
+    }
+
+    pub fn is_inactive(&self, record: &Record) -> bool {
+        // The cells of such a row may be in the wrong columns.
+        if record.url == Err(Reason::TooManyCells) {
+            return false;
+        }
+        let mut values = self.switches.iter().filter_map(|at| cell(record, *at));
+        values.any(|value| OFF_VALUES.contains(&value.to_lowercase().as_str()))
     }
 
     pub fn id(&self, record: &Record) -> Option<String> {

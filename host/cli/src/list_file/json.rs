@@ -106,10 +106,7 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
         let cells = row.as_object().into_iter().flatten();
         let cells = cells.filter_map(|(name, value)| Some((records.columns.binary_search(name).ok()?, cell(value)?)));
         let cells = cells.collect();
-        match url {
-            Ok(url) => records.rows.push(Record { line: *line, url, cells }),
-            Err(reason) => records.skipped.add(reason, *line),
-        }
+        records.rows.push(Record { line: *line, url, cells });
     }
     Ok(records)
 }

@@ -12,6 +12,7 @@ const SHOWN_LINES: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
     Commented,
+    Inactive,
     NoUrl,
     SeveralUrls,
     OtherField,
@@ -24,7 +25,8 @@ impl Reason {
     const fn code_and_text(self) -> (&'static str, &'static str) {
         match self {
             Self::Commented => ("commented", "the URL is commented out; --include-commented reads it"),
-            Self::NoUrl => ("no_url", "there is no URL with a scheme, such as https://"),
+            Self::Inactive => ("inactive", "the column `active` or `enabled` switches the row off"),
+            Self::NoUrl => ("no_url", "there is no URL with a scheme, such as https:// or ntp://"),
             Self::SeveralUrls => ("several_urls", "there are several URLs; give each a row of its own"),
             Self::OtherField => ("other_field", "the URL is the value of another field than `url` or `Server`"),
             Self::Variable => ("variable", "the URL's first variable does not follow a `/`; write its value"),

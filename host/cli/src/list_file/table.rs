@@ -53,10 +53,10 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
         if cells.iter().all(String::is_empty) || cells == header.names {
             continue;
         }
-        match header.record(number, cells) {
-            Ok(_) if is_comment && !options.include_commented => records.skipped.add(Reason::Commented, number),
-            Ok(record) => records.rows.push(record),
-            Err(reason) => records.skipped.add(reason, number),
+        if is_comment && !options.include_commented {
+            records.skipped.add(Reason::Commented, number);
+        } else {
+            records.rows.push(header.record(number, cells));
         }
     }
     Ok(Some(records))
@@ -84,13 +84,11 @@ impl Header {
         None
     }
 
-    fn record(&self, line: usize, mut cells: Vec<String>) -> Result<Record, Reason> {
-        if cells.iter().skip(self.names.len()).any(|cell| !cell.is_empty()) {
-            return Err(Reason::TooManyCells);
-        }
-        let url = url_of_cell(cells.get(self.url_column).ok_or(Reason::NoUrl)?)?;
-        cells.remove(self.url_column);
-        Ok(Record { line, url, cells: cells.into_iter().enumerate().filter(|(_, cell)| !cell.is_empty()).collect() })
+    fn record(&self, line: usize, mut cells: Vec<String>) -> Record {
+        let has_too_many = cells.iter().skip(self.names.len()).any(|cell| !cell.is_empty());
+        let cell = if self.url_column < cells.len() { cells.remove(self.url_column) } else { String::new() };
+        let url = if has_too_many { Err(Reason::TooManyCells) } else { url_of_cell(&cell) };
+        Record { line, url, cells: cells.into_iter().enumerate().filter(|(_, cell)| !cell.is_empty()).collect() }
     }
 }
 

@@ -89,6 +89,22 @@ fn each_row_of_a_table_is_read_or_counted() {
 }
 
 #[test]
+fn a_row_that_is_switched_off_is_skipped() {
+    let text = "url,Active\nhttp://a.example,yes\nhttp://b.example,FALSE\nhttp://c.example,\n";
+    assert_eq!(read(text), ["2 http://a.example active=yes", "4 http://c.example", "3 inactive"]);
+    assert_eq!(read(r#"[{"url": "http://a.example", "enabled": 0}]"#), ["1 inactive"]);
+}
+
+#[test]
+fn a_row_without_a_readable_url_keeps_its_id() {
+    let ids = |text| ListFile::parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
+    let text =
+        "id,url,active\na,http://a.example\nb,http:/b.example\nc\nd,http://d.example,0,x\ne,,no\n#f,http://f.example";
+    assert_eq!(ids(text), ["b", "c", "d"]);
+    assert_eq!(ids(r#"[{"url": "http://a.example"}, {"id": "b", "url": "b.example"}]"#), ["b"]);
+}
+
+#[test]
 fn lines_are_read_with_what_people_write_around_urls() {
     for line in [
         "https://a.example/arch/",
@@ -152,7 +168,7 @@ fn a_file_of_another_form_is_refused() {
         (GENTOO, lines::GENTOO_RECIPE),
         ("<html><a href=\"https://login.example\">Sign in</a></html>", "XML or HTML"),
         ("- name: a\n  homepage: https://a.example\n  url: https://a.example/pub\n", "such as line 1"),
-        ("a.example\nb.example\n", "https://mirror.example.org"),
+        ("a.example\nb.example\n", "ntp://time.example.org"),
         ("url,country\na.example,DE\n", "https://mirror.example.org"),
         ("site,sponsor\na.example,https://sponsor.example\n", "URLs in `sponsor`"),
         ("url,url\nhttp://a.example,http://b.example\n", "`url` twice"),

@@ -19,7 +19,7 @@ use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
 use crate::policies::columns::Extra;
-use crate::{ChangeSubject, Effects, NodeId, Rejection, Reply, State};
+use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Rejection, Reply, State};
 
 /// Most labels that a member gets from its list, and most that operators give it.
 pub const LABELS: usize = 8;
@@ -42,6 +42,8 @@ pub enum LabelError {
     Key,
     Value,
     Weight,
+    /// Supers below feature level 8 refuse the weight 0.
+    ZeroWeight,
     /// A filter lacks its `=`.
     Pair,
 }
@@ -52,7 +54,8 @@ impl fmt::Display for LabelError {
             Self::TooMany => write!(f, "a node has at most {LABELS} labels"),
             Self::Key => write!(f, "a label's key begins with a letter, and has at most {KEY_CHARS} of a-z, 0-9 and _"),
             Self::Value => write!(f, "a label's value is one line of at most {VALUE_CHARS} characters"),
-            Self::Weight => write!(f, "the label `{WEIGHT}` is a whole number from 1 to {MAX_WEIGHT}"),
+            Self::Weight => write!(f, "the label `{WEIGHT}` is a whole number from 0 to {MAX_WEIGHT}"),
+            Self::ZeroWeight => f.write_str("the weight 0 needs feature level 8; upgrade all supers first"),
             Self::Pair => f.write_str("write a label as KEY=VALUE, such as country=DE"),
         }
     }
@@ -70,7 +73,7 @@ pub fn check_key(key: &str) -> Result<(), LabelError> {
 
 /// Reads the value of the label [`WEIGHT`].
 pub fn parse_weight(value: &str) -> Option<u32> {
-    value.parse().ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight))
+    value.parse().ok().filter(|weight| *weight <= MAX_WEIGHT)
 }
 
 /// A semicolon separates the filters of a query, so a list that is written with semicolons gets commas.
@@ -112,6 +115,15 @@ impl Labels {
 
     pub fn get(&self, wanted: &str) -> Option<&str> {
         self.iter().find(|(key, _)| *key == wanted).map(|(_, value)| value)
+    }
+
+    pub fn has_zero_weight(&self) -> bool {
+        self.get(WEIGHT).and_then(parse_weight) == Some(0)
+    }
+
+    /// Tests that all supers of a cluster at this level accept these labels.
+    pub(super) fn check_level(&self, level: FeatureLevel) -> Result<(), LabelError> {
+        if level < FeatureLevel::EIGHT && self.has_zero_weight() { Err(LabelError::ZeroWeight) } else { Ok(()) }
     }
 
     /// These labels, and as many of the others as there is room for.
@@ -191,6 +203,11 @@ impl Member {
         let own = self.profile.labels.as_ref().and_then(|labels| labels.get(key));
         own.or_else(|| self.list_entry()?.labels.get(key))
     }
+
+    /// Whether it has the weight 0. It is then checked and paid as usual, but gets no traffic.
+    pub fn is_drained(&self) -> bool {
+        self.label(WEIGHT).and_then(parse_weight) == Some(0)
+    }
 }
 
 impl State {
@@ -213,6 +230,7 @@ impl State {
         let before = member.profile.labels.clone().unwrap_or_default();
         let changes = changes.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         let after = Labels::new(before.iter().chain(changes));
+        let after = after.and_then(|labels| labels.check_level(self.meta.level).map(|()| labels));
         let after = after.map_err(|error| Rejection::Malformed { what: format!("the labels: {error}") })?;
         if after == before {
             return Ok(Reply::Changed { count: 0 });

@@ -5,7 +5,7 @@
 //! makes the members equal to it.
 //!
 //! Invariants: a listed member earns nothing until it has an owner. From then on, no operator gives it another owner or another
-//! server, or gives its server to another member.
+//! server, or gives its present URL to another member.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -21,6 +21,7 @@ use crate::checks::service::NAME_BYTES;
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, ClusterEvent, Effects, Ip, NodeId, Rejection, Reply, State};
 
+pub mod locator;
 pub mod rows;
 pub mod sync;
 

@@ -176,7 +176,13 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
             let is_retired = level >= FeatureLevel::FIVE && member.retirement().is_some();
             let may_be_reconnecting = hot.absence == Absence::RemovedBySupers
                 && (level < FeatureLevel::SEVEN || round <= hot.left_at.plus(grace_rounds));
-            if is_banned || is_retired || may_be_reconnecting { Presence::Unknown } else { Presence::Down }
+            // Only a settlement can put a listed member into the queue.
+            let waits_for_supers = level >= FeatureLevel::EIGHT && member.is_on_list();
+            if is_banned || is_retired || may_be_reconnecting || waits_for_supers {
+                Presence::Unknown
+            } else {
+                Presence::Down
+            }
         }
     }
 }

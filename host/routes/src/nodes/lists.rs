@@ -103,6 +103,11 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
             }
         }
     }
+    let drained = plan.changes.iter().filter(is_coming).filter(|(.., row)| row.labels.has_zero_weight()).count();
+    if drained > 0 {
+        let rows = pluralize(&drained, "row has", "rows have");
+        warnings.push(format!("{rows} the weight 0. Such a node is checked, but gets no traffic."));
+    }
     let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
     let claimed =
         plan.changes.iter().filter(|(effect, node, _)| *effect == RowEffect::Dropped && is_claimed(node)).count();

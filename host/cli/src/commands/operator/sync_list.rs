@@ -14,7 +14,7 @@ use commands::text::{Columns, field, pluralize, sentence};
 use http::Method;
 use serde_json::Value;
 
-use crate::list_file::{ColumnOptions, ListFile, ReadingOptions, SkippedLines};
+use crate::list_file::{ColumnOptions, ListFile, ReadingOptions, SkippedLines, names};
 
 /// Most changes of each kind in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
@@ -27,6 +27,8 @@ const SHOWN_CHANGES: usize = 10;
 ///
 /// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a node when its URL
 /// changes, and further columns become public labels. `pingward check --from FILE` tries a file without a cluster.
+///
+/// A node whose row is skipped, for example for a typo, stays as it is. The other rows apply, and the exit code is 1.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes sync mirrors.csv
@@ -73,8 +75,11 @@ impl SyncList {
     pub async fn run(self) -> Result<(), Failure> {
         let file = ListFile::read(&self.file, &self.reading, &self.columns)?;
         let (api, output) = (self.connection.operator_api()?, self.connection.output);
+        // A super keeps the member of a row that has an id and no valid URL.
+        let unreadable =
+            file.unreadable_ids.iter().map(|id| ListRowBody { id: Some(id.clone()), ..ListRowBody::default() });
         let mut body = SyncListBody {
-            rows: file.rows.iter().cloned().map(ListRowBody::from).collect(),
+            rows: file.rows.iter().cloned().map(ListRowBody::from).chain(unreadable).collect(),
             dry_run: true,
             allow_shrink: self.allow_shrink,
             preview_digest: None,
@@ -92,21 +97,26 @@ impl SyncList {
         };
         let text = self.preview_text(&preview, &file);
         if self.dry_run || !has_changes(&preview.synced) {
-            return output.print(&preview.json, |_| text + &summary(&preview.synced));
+            output.print(&preview.json, |_| text + &summary(&preview.synced))?;
+            return check_complete(&preview.synced);
         }
         self.confirm.preview(output, &text)?;
         self.confirm.ask(&format!("Change the list `{}`: {}?", self.list, counts(&preview.synced)))?;
         body.dry_run = false;
         body.preview_digest = Some(preview.synced.preview_digest);
         let done = self.send(&api, &body, &file).await?;
-        output.print(&done.json, |_| summary(&done.synced))
+        output.print(&done.json, |_| summary(&done.synced))?;
+        check_complete(&done.synced)
     }
 
     async fn send(&self, api: &ApiClient, body: &SyncListBody, file: &ListFile) -> Result<Outcome, Failure> {
         let mut json = api.send(Method::PUT, &format!("/v1/lists/{}", self.list), body).await?;
         let (synced, mut skipped) = (decode::<ListSynced>(&json)?, file.skipped.clone());
         for group in &synced.skipped {
-            group.rows.iter().for_each(|row| skipped.add_other(&group.reason, &group.text, file.line(*row as usize)));
+            // The reader has counted the unreadable rows, which come last.
+            for row in group.rows.iter().map(|row| *row as usize).filter(|row| *row < file.rows.len()) {
+                skipped.add_other(&group.reason, &group.text, file.line(row));
+            }
         }
         if let Some(fields) = json.as_object_mut() {
             fields.insert("dry_run".into(), (self.dry_run || body.dry_run && has_changes(&synced)).into());
@@ -127,6 +137,18 @@ impl SyncList {
         text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
         text
     }
+}
+
+/// Fails if a node does not follow the file, so that a timer reports it.
+fn check_complete(synced: &ListSynced) -> Result<(), Failure> {
+    if synced.not_updated.is_empty() {
+        return Ok(());
+    }
+    let nodes = pluralize(&synced.not_updated.len(), "node keeps its", "nodes keep their");
+    Err(Failure::new(
+        format!("{nodes} old URL and labels: {}", names(&synced.not_updated)),
+        "correct or remove the skipped rows with these ids, and sync again",
+    ))
 }
 
 const fn has_changes(synced: &ListSynced) -> bool {

@@ -16,6 +16,9 @@ use crate::members::labels::{LabelError, Labels};
 /// Longest id of a row. The default one is a host, a port and a path.
 pub const ID_CHARS: usize = NAME_BYTES + ":65535".len() + PATH_BYTES;
 
+/// Lists have rows with these schemes on purpose. Any other unknown scheme is taken for a typo.
+const UNCHECKED_SCHEMES: [&str; 4] = ["rsync", "ftp", "ftps", "sftp"];
+
 /// A row as it is in the file.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct InputRow {
@@ -23,6 +26,17 @@ pub struct InputRow {
     /// `None` = the [place](Endpoint::place) of the URL.
     pub id: Option<String>,
     pub labels: Vec<(String, String)>,
+}
+
+impl InputRow {
+    fn own_id(&self) -> Option<String> {
+        self.id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map(Into::into)
+    }
+
+    fn has_unchecked_scheme(&self) -> bool {
+        let Some((scheme, _)) = self.url.trim().split_once("://") else { return false };
+        UNCHECKED_SCHEMES.iter().any(|known| known.eq_ignore_ascii_case(scheme))
+    }
 }
 
 /// A valid row.
@@ -90,7 +104,7 @@ impl fmt::Display for Skip {
             Self::EndpointTaken => f.write_str("another node has the same host, port and path, and keeps them"),
             Self::ClaimedElsewhere => f.write_str("an owner has claimed this host and path under another id or list"),
             Self::MovesClaimed => {
-                f.write_str("an owner has claimed this id, so it keeps its host and path; give the new URL a new id")
+                f.write_str("an owner has claimed this id, so it keeps its server; give the new URL a new id")
             }
             Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
             Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
@@ -106,14 +120,14 @@ pub struct Prepared {
     /// In the order of the input. No two have the same id, or the same place.
     pub rows: Vec<(usize, ListRow)>,
     pub skipped: Vec<(usize, Skip)>,
-    /// The ids of the rows with an invalid label. Their members stay as they are, because a typo must not drop a server.
+    /// The ids of the rows with an invalid URL or label. Their members stay as they are, because a typo must not drop a server.
     pub kept_ids: BTreeSet<String>,
 }
 
 impl ListRow {
-    fn without_labels(InputRow { url, id, .. }: &InputRow) -> Result<Self, Skip> {
-        let endpoint = Endpoint::parse_url(url.trim(), "").map_err(Skip::Url)?;
-        let id = id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map_or_else(|| endpoint.place(), Into::into);
+    fn without_labels(input: &InputRow) -> Result<Self, Skip> {
+        let endpoint = Endpoint::parse_url(input.url.trim(), "").map_err(Skip::Url)?;
+        let id = input.own_id().unwrap_or_else(|| endpoint.place());
         let row = Self { id, endpoint, labels: Labels::default() };
         if row.is_valid() { Ok(row) } else { Err(Skip::Id) }
     }
@@ -152,7 +166,12 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
                 prepared.skipped.push((at, Skip::Label(error)));
                 prepared.kept_ids.insert(row.id);
             }
-            (Err(skip), _) => prepared.skipped.push((at, skip)),
+            (Err(skip), _) => {
+                prepared.skipped.push((at, skip));
+                if !row.has_unchecked_scheme() {
+                    prepared.kept_ids.extend(row.own_id());
+                }
+            }
         }
     }
     valid.sort_by_key(|(_, row)| !row.uses_tls());

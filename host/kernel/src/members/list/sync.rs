@@ -19,7 +19,7 @@ use crate::members::admission::AdmissionError;
 use crate::members::{Absence, Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::points::receipts::content_digest;
-use crate::{ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State, is_name};
+use crate::{ChangeSubject, Digest, Effects, FeatureLevel, NodeId, Rejection, Reply, State, is_name};
 
 /// A sync that drops more than the list's members divided by this is probably a mistake.
 const SHRINK_DIVISOR: usize = 5;
@@ -62,6 +62,8 @@ pub struct SyncPlan {
     pub unchanged: usize,
     /// By position in the input, ascending.
     pub skipped: Vec<(usize, Skip)>,
+    /// The ids of the members that keep their last row, because their new one is skipped.
+    pub not_updated: Vec<String>,
 }
 
 impl SyncPlan {
@@ -137,11 +139,11 @@ impl<'a> Neighbours<'a> {
             Ok(()) if member.is_none() && !self.state.is_free_key(&node) => return Err(Skip::IdInUse),
             Ok(()) => {}
         }
-        let is_claimed_here = self.claimed.get(&row.endpoint.place()).map(|holder| *holder == node);
-        if member.is_some_and(Member::is_claimed) && is_claimed_here != Some(true) {
+        row.labels.check_level(self.state.meta.level).map_err(Skip::Label)?;
+        if member.is_some_and(|member| member.is_claimed() && !self.claim_covers(member, &row.endpoint)) {
             return Err(Skip::MovesClaimed);
         }
-        if is_claimed_here == Some(false) {
+        if self.claimed.get(&row.endpoint.place()).is_some_and(|holder| *holder != node) {
             return Err(Skip::ClaimedElsewhere);
         }
         if self.taken.contains(&row.endpoint.key()) {
@@ -154,6 +156,17 @@ impl<'a> Neighbours<'a> {
             Some(_) => RowEffect::Changed,
         };
         Ok((effect, node))
+    }
+
+    /// An owner proves a claim at the root of the server, so the claim holds for each path there.
+    fn claim_covers(&self, member: &Member, wanted: &Endpoint) -> bool {
+        let Some(old) = member.profile.approved_endpoint().map(Endpoint::place) else { return false };
+        let new = wanted.place();
+        if self.state.has_level(FeatureLevel::EIGHT) {
+            old.split('/').next() == new.split('/').next()
+        } else {
+            old == new
+        }
     }
 }
 
@@ -186,8 +199,11 @@ impl Member {
 }
 
 impl State {
-    /// What a sync of a list with these rows would do. A member whose row is skipped for a label or for a reason of the cluster stays as it is.
-    pub fn plan_sync(&self, list: &str, prepared: Prepared) -> Result<SyncPlan, Rejection> {
+    /// What a sync of a list with these rows would do. A member whose row is skipped for a typo or for a reason of the cluster stays as it is.
+    pub fn plan_sync(&self, list: &str, mut prepared: Prepared) -> Result<SyncPlan, Rejection> {
+        for (_, row) in &mut prepared.rows {
+            row.endpoint = row.endpoint.clone().at_level(self.meta.level);
+        }
         let neighbours = Neighbours::of(self, list)?;
         let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
         let own: BTreeMap<&str, _> =
@@ -207,19 +223,28 @@ impl State {
             }
         }
         let staying = own.iter().filter(|(id, (_, member))| ids.contains(*id) && !member.is_dropped());
-        let endpoints = staying.filter_map(|(id, (_, member))| Some((*id, member.profile.approved_endpoint()?)));
+        let endpoints =
+            staying.clone().filter_map(|(id, (_, member))| Some((*id, member.profile.approved_endpoint()?)));
         let blocked = blocked_rows(accepted.iter().map(|(.., row)| *row), endpoints.collect());
+        // No edit of its row would change an expelled or retired member.
+        let active = staying.filter(|(_, (node, member))| member.is_on_list() && self.check_key(node).is_ok());
+        let mut not_updated: BTreeSet<&str> = active.map(|(id, _)| *id).collect();
         for (at, effect, node, row) in accepted {
             if blocked.contains(row.id.as_str()) {
                 skipped.push((at, Skip::EndpointTaken));
-            } else if effect == RowEffect::Unchanged {
+                continue;
+            }
+            not_updated.remove(row.id.as_str());
+            if effect == RowEffect::Unchanged {
                 unchanged += 1;
             } else {
                 changes.push((effect, node, row.clone()));
             }
         }
         skipped.sort_unstable();
-        let mut plan = SyncPlan { list: list.into(), members_before, members_after: 0, changes, unchanged, skipped };
+        let not_updated = not_updated.into_iter().map(Into::into).collect();
+        let mut plan =
+            SyncPlan { list: list.into(), members_before, members_after: 0, changes, unchanged, skipped, not_updated };
         let entering = plan.count(RowEffect::Added) + plan.count(RowEffect::Returned);
         plan.members_after = members_before + entering - plan.count(RowEffect::Dropped);
         self.check_list_capacity(&plan.changes)?;
@@ -258,7 +283,7 @@ impl State {
         let ids: BTreeSet<&str> = rows.iter().map(|row| row.id.as_str()).collect();
         if dropped.len() + rows.len() > LIST_CHANGE_ROWS
             || ids.len() < rows.len()
-            || !rows.iter().all(ListRow::is_valid)
+            || !rows.iter().all(|row| row.is_valid() && row.labels.check_level(self.meta.level).is_ok())
         {
             return Err(Rejection::Malformed { what: "the rows of the list".into() });
         }

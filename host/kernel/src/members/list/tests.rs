@@ -19,6 +19,7 @@ use crate::{Command, Join, Operation, Points, Standing, testing};
 
 mod bans;
 mod columns;
+mod edits;
 
 const OWNER: u8 = 50;
 
@@ -135,14 +136,6 @@ fn a_second_sync_changes_nothing_and_a_row_that_returns_has_its_history() {
         assert!(world.state.plan_sync("mirrors", prepare(&rows(lines))).unwrap().shrinks());
     }
     world.check_consistency();
-}
-
-#[test]
-fn a_row_with_an_invalid_label_leaves_its_member_as_it_is() {
-    let mut world = World::with_list("enforce", "ab");
-    let plan = world.sync(&["a http://a.org weight=0", "b http://b.org"]);
-    assert_eq!((plan.changes, plan.skipped), (vec![], vec![(0, Skip::Label(LabelError::Weight))]));
-    assert_eq!(world.pool_names(), "ab");
 }
 
 #[test]
@@ -321,7 +314,7 @@ fn labels_of_an_operator_override_those_of_the_list_and_survive_a_sync() {
     world.sync(&["a http://a.org country=DE,AT weight=5"]);
     let set = |value: &str| Operation::SetLabels { node: key("a"), labels: vec![("weight".into(), value.into())] };
     world.operate("", set("9")).reply.unwrap();
-    assert!(world.operate("", set("0")).reply.is_err());
+    assert!(world.operate("", set("-1")).reply.is_err());
     assert_eq!(world.sync(&["a http://a.org country=DE;AT weight=5"]).unchanged, 1);
     assert_eq!(world.listed("a").label("weight"), Some("9"));
     world.operate("", set("")).reply.unwrap();

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use api::pool::active_transport;
+use api::pool::{active_transport, url_of};
 use api::view::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView, non_empty};
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
@@ -80,8 +80,10 @@ impl Members {
         let mut candidates: Vec<_> =
             self.others.iter().filter(|other| filter.has(other)).map(Candidate::view).collect();
         for row in self.in_pool.iter().filter(|row| filter.has(&row.member)) {
-            if filter.family.is_none_or(|family| row.ip.is_some_and(|ip| family.has(ip))) {
-                entries.push(row.view());
+            let is_wanted = |ip: &IpAddr| filter.family.is_none_or(|family| family.has(*ip));
+            let ip = row.ip.into_iter().chain(row.ipv6).find(is_wanted);
+            if filter.family.is_none() || ip.is_some() {
+                entries.push(row.view(ip));
             } else {
                 candidates.push(row.member.view());
             }
@@ -94,7 +96,11 @@ impl Members {
 /// Whether a person has taken the member out. A policy's penalty does not count, because a broken check can cause it.
 fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
     let is_excluded_by_operator = member.hot.standing.is_excluded() && member.profile.decided_by.is_none();
-    is_excluded_by_operator || member.is_dropped() || member.retirement().is_some() || state.check_key(node).is_err()
+    is_excluded_by_operator
+        || member.is_dropped()
+        || member.is_drained()
+        || member.retirement().is_some()
+        || state.check_key(node).is_err()
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -121,6 +127,7 @@ impl Candidate {
             labels: member.labels().into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
             origin: EndpointOrigin { approved: service.approved.is_some(), round: service.since.0 },
             is_pending: service.approved.is_some()
+                && service.spot.is_none()
                 && state.check_mode() != CheckMode::Off
                 && state.meta.settled.since(service.since) < PASS_ROUNDS,
         })
@@ -137,7 +144,10 @@ struct Row {
     name: String,
     scheme: Option<Transport>,
     endpoint: Endpoint,
+    url: Option<String>,
     ip: Option<IpAddr>,
+    /// Set if its name passed over both families.
+    ipv6: Option<IpAddr>,
     is_old: bool,
 }
 
@@ -150,12 +160,14 @@ impl Row {
             name: member.profile.name.clone(),
             scheme: check.map(|check| endpoint.transport(check)),
             endpoint,
+            url: url_of(member, state),
             ip: address.map(Into::into),
+            ipv6: member.profile.service.as_deref()?.resolved_ipv6.map(Into::into),
             is_old,
         })
     }
 
-    fn view(&self) -> PoolEntryView {
+    fn view(&self, ip: Option<IpAddr>) -> PoolEntryView {
         let endpoint = &self.endpoint;
         PoolEntryView {
             node: self.member.node.to_string(),
@@ -167,7 +179,9 @@ impl Row {
                 Host::Ip(ip) => IpAddr::from(*ip).to_string(),
                 Host::Name(name) => name.clone(),
             },
-            ip: self.ip.map(|ip| ip.to_string()),
+            url: self.url.clone(),
+            ip: ip.map(|ip| ip.to_string()),
+            ipv6: self.ipv6.map(|ip| ip.to_string()),
             port: endpoint.service.port,
             path: non_empty(&endpoint.service.path),
             server_name: endpoint.server_name().map(Into::into),

@@ -1,0 +1,59 @@
+//! Rows that are new, moved, drained or mistyped.
+
+use super::*;
+use crate::FeatureLevel;
+
+#[test]
+fn a_typo_leaves_the_member_as_it_is_and_is_reported() {
+    let mut world = World::with_list("enforce", "ab");
+    for row in ["a http://a.org weight=heavy", "a htps://a.org", "a http:/a.org", "a http://a..org", "a "] {
+        let plan = world.sync(&[row, "b http://b.org", "b htp://b.org", "c htp://c.org"]);
+        assert_eq!((plan.changes, plan.not_updated), (vec![], vec!["a".into()]), "{row}");
+    }
+    let plan = world.sync(&["a rsync://a.org", "b http://b.org"]);
+    assert_eq!((plan.count(RowEffect::Dropped), plan.not_updated.len()), (1, 0));
+}
+
+#[test]
+fn a_claimed_member_moves_only_within_its_server() {
+    let mut world = World::with_list("enforce", "a");
+    world.claim_listed("a");
+    assert_eq!(world.sync(&["a https://a.org/pub"]).count(RowEffect::Changed), 1);
+    assert_eq!(world.listed("a").profile.endpoint().unwrap().place(), "a.org/pub");
+    assert_eq!(world.listed("a").owner_key(), Some(id(OWNER)));
+    for row in ["a https://a.org:8443/pub", "a https://b.org/pub"] {
+        let plan = world.sync(&[row]);
+        assert_eq!((plan.skipped, plan.not_updated), (vec![(0, Skip::MovesClaimed)], vec!["a".into()]));
+    }
+}
+
+#[test]
+fn a_member_with_weight_0_is_checked_and_paid_but_gets_no_traffic() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+    world.sync(&["a http://a.org weight=0", "b http://b.org"]);
+    assert_eq!(world.pool_names(), "b");
+    world.check_listed(2, "");
+    assert_eq!((world.pool_names().as_str(), world.listed("a").hot.earned), ("b", Points(20)));
+    world.sync_letters("ab");
+    assert_eq!(world.pool_names(), "ab");
+}
+
+#[test]
+fn the_wait_for_the_first_round_lowers_no_uptime() {
+    let mut world = World::with_list("enforce", "a");
+    world.sync_letters("ab");
+    world.check_listed(3, "");
+    assert_eq!(world.state.uptimes(world.listed("b")).map(|uptime| uptime.millionths()), [Some(1_000_000); 3]);
+}
+
+#[test]
+fn at_level_7_a_claimed_path_is_fixed_and_no_weight_is_0() {
+    let mut world = World::with_checks_at(FeatureLevel::SEVEN, "enforce", "");
+    world.sync_letters("ab");
+    world.claim_listed("a");
+    let plan = world.sync(&["a http://a.org/pub", "b http://b.org weight=0"]);
+    assert_eq!(plan.skipped, [(0, Skip::MovesClaimed), (1, Skip::Label(LabelError::ZeroWeight))]);
+    let drain = Operation::SetLabels { node: key("b"), labels: vec![("weight".into(), "0".into())] };
+    assert!(world.operate("", drain).reply.is_err());
+}
