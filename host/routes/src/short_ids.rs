@@ -1,13 +1,14 @@
 //! Completes shortened keys and digests, which people copy from tables, and finds nodes by name.
 //!
 //! A request can name a node or a policy by at least 8 digits of its key or digest, and a node also by its display name.
-//! If several match, the error lists them.
+//! If no node has that name, the text can be the host or URL of a listed member. If several match, the error lists them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::{Code, Problem};
 use kernel::members::Member;
 use kernel::members::list::is_member_name;
+use kernel::members::list::locator::Locator;
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State};
 use rest::short_ids::single;
 
@@ -77,9 +78,10 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
     texts.iter().zip(parsed).enumerate().map(complete).collect()
 }
 
-/// Whether a text that is no key can be a name, or the first digits of a key.
+/// Whether a text that is no key can be a name, a URL, or the first digits of a key.
 pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
-    *error != ParseIdError::WeakKey && (is_member_name(text.trim()) || IdPrefix::parse(text).is_some())
+    let is_name = is_member_name(text.trim()) || Locator::parse(text.trim()).is_some();
+    *error != ParseIdError::WeakKey && (is_name || IdPrefix::parse(text).is_some())
 }
 
 type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
@@ -109,6 +111,27 @@ async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Pr
         names
     };
     found.extend(app.fold_members(Freshness::LOCAL, names, add_member, add_others).await?.body);
+    add_listed_members(app, found).await
+}
+
+/// Reads each text without a candidate as a host or URL.
+async fn add_listed_members(app: &App, mut found: Candidates) -> Result<Candidates, Problem> {
+    type Located = BTreeMap<Locator, BTreeSet<NodeId>>;
+    let open = found.iter().filter(|(_, keys)| keys.is_empty());
+    let open: Vec<_> = open.filter_map(|(text, _)| Some((text.clone(), Locator::parse(text)?))).collect();
+    if open.is_empty() {
+        return Ok(found);
+    }
+    let wanted: Located = open.iter().map(|(_, locator)| (locator.clone(), BTreeSet::new())).collect();
+    let add = |located: &mut Located, node: &NodeId, member: &Member, _: &State| {
+        for locator in member.locators() {
+            if let Some(keys) = located.get_mut(&locator) {
+                keys.insert(*node);
+            }
+        }
+    };
+    let located = app.fold_members(Freshness::LOCAL, wanted, add, |located: Located, _: &State| located).await?.body;
+    found.extend(open.into_iter().map(|(text, locator)| (text, located.get(&locator).cloned().unwrap_or_default())));
     Ok(found)
 }
 

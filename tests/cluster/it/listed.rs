@@ -141,6 +141,11 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     ok("nodes set other --remove-label country");
     assert_eq!(member("other")["labels"], serde_json::json!({ "country": "FR", "weight": "5" }));
 
+    assert!(ok(&format!("nodes {plain}")).contains("other") && refusal("nodes 127.0.0.1").contains(&broken));
+    assert!(ends_with(2, "pool watch --format urls --once --out-file -").contains("name a file"));
+    write_list(&[rows[0].clone(), rows[1].replace("://", ":/"), rows[2].clone()]);
+    assert!(refusal("nodes sync list.csv --yes").contains("1 node keeps its old URL and labels: `other`"));
+
     let before = member("other");
     write_list(&rows[..1]);
     let text = refusal("nodes sync list.csv --yes");
@@ -177,7 +182,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     // Neither a sync nor an approval lets another server earn for this owner, or gives the member a second owner.
     let before = member("mine");
     write_list(&[format!("mine,{elsewhere}/pub/,DE"), rows[1].clone(), rows[2].clone()]);
-    let text = ok("nodes sync list.csv --yes");
+    let text = refusal("nodes sync list.csv --yes");
     assert!(text.contains("skipped 1 row (line 2)"), "{text}");
     refusal(&format!("nodes set mine --endpoint {elsewhere}/pub/"));
     std::fs::write(www.join(".well-known/pingward-owner"), other_key).unwrap();
@@ -204,4 +209,8 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
     wait_for_pool("", &["mine", "other"]);
     assert!(ok("audit --config node.toml").contains("confirmed: no difference"));
+
+    std::fs::write(home.join("twins"), format!("{plain}/one\n{plain}/two\n")).unwrap();
+    ok("nodes sync twins --list twins --yes");
+    assert!(ok("nodes --list twins").contains(&format!("{plain}/two")));
 }

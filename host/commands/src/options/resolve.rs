@@ -8,6 +8,8 @@ use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;
+use kernel::checks::service::Endpoint;
+use kernel::members::list::locator::Locator;
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError, nearest};
 
 use crate::client::{ApiClient, query_text};
@@ -19,7 +21,7 @@ const MAX_LISTED: usize = 20;
 /// The `cause` of a failure if no node has a name.
 const UNKNOWN_NAME: &str = "unknown_name";
 
-/// The key and the display name of a node.
+/// The key and the display name or URL of a node.
 type Candidate = (String, Option<String>);
 
 /// What a user wrote to name a node.
@@ -52,20 +54,26 @@ fn complete_key(text: &str, list: &str) -> Result<Option<NodeId>, Failure> {
 }
 
 /// Finds a node by its key, by at least 8 hex digits of it, or by its name. Digits and names are looked up in the API's
-/// list, and must match exactly one node.
+/// list, and must match exactly one node. If no node has the name, the text can be the host or URL of a listed one.
 pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeId, Failure>> {
     Box::pin(async move {
         if let Some(key) = complete_key(text, "nodes")? {
             return Ok(key);
         }
         let wanted = NodeName::new(text);
-        let mut matches = Vec::new();
+        let locator = Locator::parse(wanted.name);
+        let (mut matches, mut located) = (Vec::new(), Vec::new());
         read_nodes(api, |node| {
             if wanted.is_name_of(&node.node, node.name.as_deref()) {
                 matches.push(node);
+            } else if locator.as_ref().is_some_and(|locator| is_listed_at(&node, locator)) {
+                located.push(node);
             }
         })
         .await?;
+        if matches.is_empty() {
+            matches = located;
+        }
         if matches.is_empty() {
             // In a private network, the list of a key has only its own nodes.
             let answer = api.get(&format!("/v1/nodes/{}", query_text(wanted.name))).await;
@@ -77,9 +85,15 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         if matches.iter().any(has_standard_role) {
             matches.retain(has_standard_role);
         }
-        let matches: Vec<Candidate> = matches.into_iter().map(|node| (node.node, node.name)).collect();
-        single_match(text, &matches)
+        // Listed nodes on one host can have the same name.
+        let candidate = |node: NodeView| (node.node, node.list.and(node.endpoint).or(node.name));
+        single_match(text, &matches.into_iter().map(candidate).collect::<Vec<_>>())
     })
+}
+
+fn is_listed_at(node: &NodeView, locator: &Locator) -> bool {
+    let endpoint = node.endpoint.as_deref().and_then(|text| Endpoint::parse(text, "").ok());
+    node.list.is_some() && endpoint.is_some_and(|endpoint| Locator::of(&endpoint).contains(locator))
 }
 
 /// Adds a suggestion to the failure of a request that had these names, if it may be about one of them. Only names from
@@ -186,7 +200,7 @@ fn single_match(text: &str, matches: &[Candidate]) -> Result<NodeId, Failure> {
             if several.len() > MAX_LISTED {
                 message.push_str("\n  ...");
             }
-            Err(Failure::new(message, "use the key, or more digits of it"))
+            Err(Failure::new(message, "use the key, or more digits of it; for a listed node, its URL works too"))
         }
     }
 }

@@ -3,6 +3,8 @@
 mod remove;
 mod set;
 
+use std::collections::BTreeMap;
+
 use api::view::{self, NodeDetail, NodeState, NodeView, UptimeShare};
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
@@ -191,6 +193,12 @@ fn role_text(node: &NodeView) -> String {
     if node.list.is_some() { "listed".into() } else { field(&node.role) }
 }
 
+/// Listed nodes on one host can share their name. Their URLs tell them apart, and commands accept those too.
+fn name_text(node: &NodeView, name_counts: &BTreeMap<&str, usize>) -> String {
+    let is_shared = node.name.as_deref().and_then(|name| name_counts.get(name)).is_some_and(|count| *count > 1);
+    field(if is_shared && node.list.is_some() { &node.endpoint } else { &node.name })
+}
+
 fn standing_text(node: &NodeView) -> String {
     let standing = node.standing.as_deref().unwrap_or_default();
     if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
@@ -221,8 +229,12 @@ fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
     let has_labels = nodes.iter().any(|node| !node.labels.is_empty());
     headings.extend(has_lists.then_some("list").into_iter().chain(has_labels.then_some("labels")));
     let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
+    let mut name_counts = BTreeMap::new();
+    for name in nodes.iter().filter_map(|node| node.name.as_deref()) {
+        *name_counts.entry(name).or_default() += 1;
+    }
     for node in nodes {
-        let mut cells = vec![field(&node.name), short(&node.node), role_text(node)];
+        let mut cells = vec![name_text(node, &name_counts), short(&node.node), role_text(node)];
         cells.extend(has_states.then(|| field(&state_word(node))));
         cells.push(standing_text(node));
         if has_pings {

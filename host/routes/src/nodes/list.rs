@@ -10,6 +10,7 @@ use axum::extract::State;
 use config::Role;
 use kernel::State as Cluster;
 use kernel::members::Member;
+use kernel::members::list::locator::Locator;
 use kernel::{IdPrefix, NodeId, ParseIdError};
 use rest::access::Caller;
 use rest::input::QueryParams;
@@ -30,7 +31,7 @@ list_query! {
     /// Parameters of the list of nodes.
     pub struct NodesQuery {
         ..page,
-        /// Only these nodes: up to 100 keys, first digits of keys or names, separated by commas.
+        /// Only these nodes: up to 100 keys, first digits of keys, names, or hosts or URLs of listed members, separated by commas.
         #[param(value_type = Option<String>)]
         pub keys: Option<KeyList>,
         /// Only the nodes of this owner key, 64 hex digits.
@@ -73,12 +74,21 @@ pub struct KeyList {
     keys: BTreeSet<NodeId>,
     prefixes: Vec<RangeInclusive<NodeId>>,
     names: BTreeSet<String>,
+    locators: BTreeSet<Locator>,
 }
 
 impl KeyList {
     /// Whether the list has a node.
-    pub fn selects(&self, node: &NodeId, name: &str) -> bool {
-        self.keys.contains(node) || self.names.contains(name) || self.prefixes.iter().any(|keys| keys.contains(node))
+    pub fn selects(&self, node: &NodeId, row: Row<'_>) -> bool {
+        if let Row::Member(member) = row
+            && !self.locators.is_empty()
+            && member.locators().any(|locator| self.locators.contains(&locator))
+        {
+            return true;
+        }
+        self.keys.contains(node)
+            || self.names.contains(row.name())
+            || self.prefixes.iter().any(|keys| keys.contains(node))
     }
 }
 
@@ -95,6 +105,7 @@ impl TryFrom<String> for KeyList {
                 Ok(key) => _ = list.keys.insert(key),
                 Err(error) if may_be_name(item, &error) => {
                     list.prefixes.extend(IdPrefix::parse(item).map(|prefix| prefix.keys()));
+                    list.locators.extend(Locator::parse(item.trim()));
                     list.names.insert(item.trim().into());
                 }
                 Err(error) => return Err(error.to_string()),
@@ -167,7 +178,7 @@ impl NodesQuery {
     pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
         let is_own = |key| matches!(row, Row::Member(member) if member.belongs_to(node, key));
         if !observations.only_about.is_none_or(is_own)
-            || self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row.name()))
+            || self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row))
         {
             return false;
         }

@@ -12,7 +12,7 @@ use rest::list_query;
 use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
 
 use crate::App;
-use crate::nodes::list::{KeyList, OwnerFilter};
+use crate::nodes::list::{KeyList, OwnerFilter, Row};
 use crate::response::ReadResponse;
 use crate::sorted::{SortValue, SortedPage, parse_sort};
 
@@ -33,7 +33,7 @@ list_query! {
 
 impl RewardsQuery {
     fn matches(&self, node: &NodeId, member: &Member) -> bool {
-        self.keys.as_ref().is_none_or(|keys| keys.selects(node, &member.profile.name))
+        self.keys.as_ref().is_none_or(|keys| keys.selects(node, Row::Member(member)))
             && self.owner.is_none_or(|owner| member.owner_key() == Some(owner.0))
     }
 }

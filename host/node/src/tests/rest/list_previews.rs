@@ -118,3 +118,24 @@ async fn a_sync_with_a_digest_makes_only_the_changes_of_its_preview() {
     assert_eq!(sync(&rig, &[A, B], current).await.ok()["unchanged"], 2);
     assert_eq!(rig.fingerprint(), before);
 }
+
+#[tokio::test]
+async fn a_row_with_weight_0_gets_a_warning_and_leaves_old_files() {
+    let rig = polite_cluster().await;
+    let body = json!({ "rows": [{ "url": A, "labels": { "weight": "0" } }] });
+    let synced = rig.operate("PUT", "/v1/lists/mirrors", &body).await.ok();
+    assert_eq!(synced["warnings"], json!(["1 row has the weight 0. Such a node is checked, but gets no traffic."]));
+    assert_eq!(rig.read("/v1/pool?list=mirrors").await["candidates"], json!([]));
+}
+
+#[tokio::test]
+async fn a_listed_member_is_found_by_its_host_or_url() {
+    let rig = polite_cluster().await;
+    let rows = [("one", A), ("two", "http://a.example/pub"), ("three", "https://b.example/pub")];
+    let rows = rows.map(|(id, url)| json!({ "id": id, "url": url }));
+    rig.operate("PUT", "/v1/lists/mirrors", &json!({ "rows": rows })).await.ok();
+    for (text, name) in [("https:%2F%2Fa.example", "one"), ("a.example%2Fpub%2F", "two"), ("B.example", "three")] {
+        assert_eq!(rig.read(&format!("/v1/nodes/{text}")).await["name"], name);
+    }
+    assert_eq!(rig.read("/v1/nodes?keys=a.example").await["nodes"].as_array().unwrap().len(), 2);
+}
