@@ -1,5 +1,7 @@
 //! nginx and HAProxy follow the pool through an election, a restart of all supers and a restore.
 
+mod manual;
+
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -16,6 +18,12 @@ const MIRRORS: [&str; 3] = ["a", "b", "c"];
 const CHECKS: &str = "[checks]\nmode = \"observe\"\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n";
 
+/// A config that keeps all files in the current folder. `http` is the content of that block.
+fn nginx_config(http: &str) -> String {
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path tmp;"));
+    format!("user root; pid pid; events {{}}\nhttp {{ access_log off; {} {http} }}\n", temporary.concat())
+}
+
 /// A daemon in a folder of its own, with its watcher.
 struct Balancer {
     folder: PathBuf,
@@ -26,14 +34,9 @@ struct Balancer {
 impl Balancer {
     fn nginx(program: &Path, parent: &Path, supers: &[Site]) -> Self {
         let address = free_address();
-        let temporary =
-            ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path tmp;"));
-        let config = format!(
-            "user root; pid pid; events {{}}\n\
-             http {{ access_log off; {} upstream pool {{ include pool; }}\n\
-             server {{ listen {address}; location / {{ proxy_pass http://pool; }} }} }}\n",
-            temporary.concat()
-        );
+        let config = nginx_config(&format!(
+            "upstream pool {{ include pool; }} server {{ listen {address}; location / {{ proxy_pass http://pool; }} }}"
+        ));
         let start = format!("'{}' -p . -c config -e error.log", program.display());
         Self::start("nginx", parent, supers, address, &config, [&start, &format!("{start} -s reload")])
     }

@@ -10,6 +10,7 @@ mod removal;
 mod selection;
 mod source;
 mod watch;
+mod weights;
 
 use api::view::{PoolState, PoolView};
 use clap::{Args, Subcommand};
@@ -35,7 +36,7 @@ const STALE_HINT: &str = "`pingward status` shows why";
   pingward pool --label country=DE
   pingward pool --list security --family ipv4
   pingward pool --class 2 --output json
-  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- nginx -s reload"
+  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- sh -c 'nginx -tq && nginx -s reload'"
 )]
 pub struct Pool {
     #[command(flatten)]

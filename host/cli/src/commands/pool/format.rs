@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use api::pool::{Order, Server, URL, check_transport, mirror_list, sends_name, title};
-use api::view::PoolView;
+use api::view::{AddressFamily, PoolEntryView, PoolView};
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::Host;
 
 use super::layout::{FileFormat, Layout};
 use super::names::Answers;
+use super::weights::with_weights;
 use super::{haproxy, removal};
 
 pub const HEADER: &str = "# `pingward pool watch` replaces this file.\n";
@@ -131,7 +132,7 @@ impl Layout {
         let name = self.name.as_deref().unwrap_or_default();
         let list: String = match self.format {
             FileFormat::Nginx if targets.is_empty() => NGINX_PLACEHOLDER.into(),
-            FileFormat::Nginx => targets.iter().map(nginx_line).collect(),
+            FileFormat::Nginx => with_weights(&targets).map(nginx_line).collect(),
             FileFormat::Haproxy => haproxy::backend(self, &targets, check_transport(pool)),
             FileFormat::Hosts => {
                 targets.iter().map(|Target { server, text }| format!("{text} {name} # {}\n", server.title)).collect()
@@ -164,7 +165,7 @@ impl Layout {
         let mut omitted = BTreeMap::<_, Vec<_>>::new();
         let mut targets = Vec::new();
         for entry in &pool.entries {
-            let server = Server::parse(entry, check).ok_or(Omission::Invalid);
+            let server = self.server(entry, check).ok_or(Omission::Invalid);
             match server.and_then(|server| self.target(server, check, answers, published)) {
                 Ok(target) => targets.push(target),
                 Err(why) => omitted.entry(why).or_default().push(title(entry)),
@@ -187,6 +188,14 @@ impl Layout {
             false
         });
         (targets, omitted)
+    }
+
+    /// Parses an entry. A name that passed over both families gets the address that `--family` asks for.
+    fn server(&self, entry: &PoolEntryView, check: Transport) -> Option<Server> {
+        if self.family == Some(AddressFamily::Ipv6) && entry.ipv6.is_some() {
+            return Server::parse(&PoolEntryView { ip: entry.ipv6.clone(), ..entry.clone() }, check);
+        }
+        Server::parse(entry, check)
     }
 
     fn is_called_by_own_name(&self, server: &Server) -> bool {
@@ -264,8 +273,8 @@ impl Layout {
     }
 }
 
-fn nginx_line(Target { server, text }: &Target) -> String {
-    let weight = server.weight.map(|weight| format!(" weight={weight}")).unwrap_or_default();
+fn nginx_line((Target { server, text }, weight): (&Target, Option<u64>)) -> String {
+    let weight = weight.map(|weight| format!(" weight={weight}")).unwrap_or_default();
     format!("server {text}{weight}; # {}\n", server.title)
 }
 

@@ -5,8 +5,8 @@ use kernel::checks::exchange::Transport;
 
 use super::format::Target;
 use super::layout::Layout;
+use super::weights::with_weights;
 
-const MAX_WEIGHT: u64 = 256;
 const SEND_NAME: &str = "    http-send-name-header Host\n";
 
 /// Whether a line is one of those before the servers.
@@ -23,12 +23,11 @@ pub fn sends_own_name(layout: &Layout, server: &Server) -> bool {
 pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String {
     let has_own_names = targets.iter().any(|target| sends_own_name(layout, &target.server));
     let sets_host = has_own_names && check.is_http();
-    let heaviest = targets.iter().filter_map(|target| target.server.weight).max().unwrap_or(1);
     let mut text = format!("backend {}\n", layout.backend.as_deref().unwrap_or("pool"));
     if sets_host {
         text.push_str(SEND_NAME);
     }
-    for Target { server, text: address } in targets {
+    for (Target { server, text: address }, weight) in with_weights(targets) {
         let name = match server.sent_name() {
             Some(_) if sets_host => server.authority(),
             // The name of a server cannot have the brackets of an IPv6 address.
@@ -43,7 +42,7 @@ pub fn backend(layout: &Layout, targets: &[Target], check: Transport) -> String 
             (false, true) => " no-ssl".into(),
             (true, true) | (false, false) => String::new(),
         };
-        let weight = server.weight.map(|weight| format!(" weight {}", scale(weight, heaviest))).unwrap_or_default();
+        let weight = weight.map(|weight| format!(" weight {weight}")).unwrap_or_default();
         text.push_str(&format!("    server {name} {address}{weight}{tls} # {}\n", server.title));
     }
     text
@@ -53,10 +52,4 @@ fn tls_options(layout: &Layout, server: &Server) -> String {
     let names = server.sent_name().map(|name| format!(" sni str({name}) check-sni {name} verifyhost {name}"));
     let authorities = layout.ca_file.as_deref().unwrap_or("@system-ca");
     format!(" ssl verify required ca-file {authorities}{}", names.unwrap_or_default())
-}
-
-/// Keeps the proportions as far as HAProxy's range allows. The weight 0 would mean no traffic.
-fn scale(weight: u32, heaviest: u32) -> u64 {
-    let (weight, heaviest) = (u64::from(weight), u64::from(heaviest).max(MAX_WEIGHT));
-    ((weight * MAX_WEIGHT + heaviest / 2) / heaviest).max(1)
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
@@ -52,14 +53,14 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 /// With several --api, the next super is used when one fails.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx --min 2 -- nginx -s reload
+  pingward pool watch --out-file /etc/nginx/pool.conf --format nginx -- sh -c 'nginx -tq && nginx -s reload'
   pingward pool watch --out-file /etc/haproxy/conf.d/pool.cfg --format haproxy --path /debian -- systemctl reload haproxy
   pingward pool watch --out-file /etc/dnsmasq.hosts/pool --format hosts --name time.example.org --port 123
   pingward pool watch --out-file /var/www/mirrors.txt --format urls
   pingward pool watch --out-file mirrorlist --format urls --label country=DE --line 'Server = {url}$repo/os/$arch'")]
 pub struct Watch {
     /// The file to replace; for a symbolic link, its target is replaced
-    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
+    #[arg(long = "out-file", alias = "out", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(file_path))]
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,
@@ -81,6 +82,13 @@ pub struct Watch {
     /// The program that reloads the file, and its arguments; no shell is involved
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
+}
+
+fn file_path(path: PathBuf) -> Result<PathBuf, &'static str> {
+    if path == Path::new("-") {
+        return Err("name a file; `pingward pool` prints the pool, and /v1/pool?format=urls serves a mirror list");
+    }
+    Ok(path)
 }
 
 impl Watch {
@@ -105,6 +113,10 @@ impl Watch {
         let _flush_guard = self.logs.start("info")?;
         if self.timeout.is_some() && publisher.command.is_none() {
             tracing::warn!("ignoring --timeout, because there is no command");
+        }
+        if self.command.windows(2).any(|pair| pair == ["-s", "reload"]) {
+            let hint = "test the config first: sh -c 'nginx -tq && nginx -s reload'";
+            tracing::warn!(hint, "`-s reload` succeeds even if nginx keeps its old servers, as with a full zone");
         }
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);

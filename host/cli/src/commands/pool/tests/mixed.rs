@@ -123,17 +123,17 @@ fn a_family_keeps_only_the_members_that_passed_at_such_an_address() {
 }
 
 #[test]
-fn weights_reach_nginx_as_they_are_and_haproxy_in_proportion() {
+fn large_weights_are_scaled_down_in_proportion() {
     let weights = |format, weights: &[&str]| {
         let numbered = weights.iter().zip(1..).map(|(weight, n)| weighted(weight, entry(n, &format!("192.0.2.{n}"))));
         let text = lines(&layout(format), &numbered.collect::<Vec<_>>());
         let options = text.lines().filter_map(|line| Some(line.split_once(":80")?.1.split_once('#')?.0.trim()));
         options.collect::<Vec<_>>().join("|")
     };
-    assert_eq!(weights(FileFormat::Nginx, &["1000000", "5"]), "weight=1000000;|weight=5;");
+    assert_eq!(weights(FileFormat::Nginx, &["100000", "10000", "5"]), "weight=256;|weight=26;|weight=1;");
     assert_eq!(weights(FileFormat::Haproxy, &["256", "3"]), "weight 256|weight 3");
     assert_eq!(weights(FileFormat::Haproxy, &["10000", "2500", "100", "1"]), "weight 256|weight 64|weight 3|weight 1");
-    assert_eq!(weights(FileFormat::Nginx, &["0", "-1", "2; backup", "1000001"]), ";|;|;|;");
+    assert_eq!(weights(FileFormat::Nginx, &["x", "-1", "2; backup", "1000001"]), ";|;|;|;");
 }
 
 #[test]
@@ -173,4 +173,12 @@ fn the_order_of_a_mirror_list_lasts_a_day_and_follows_the_weights() {
     let two = [weighted("3", many[0].clone()), many[1].clone()];
     let days_first = (0..1_000).filter(|day| list(&two, "a", day * DAY_MS)[0] == "http://192.0.2.1/").count();
     assert!((700..800).contains(&days_first), "{days_first}");
+}
+
+#[test]
+fn a_name_that_passed_over_both_families_is_in_the_file_of_each() {
+    let entries = [PoolEntryView { ipv6: Some("2001:db8::1".into()), ..listed(1, "http", "a.org", "192.0.2.1") }];
+    for (family, address) in [(AddressFamily::Ipv4, " 192.0.2.1:80 "), (AddressFamily::Ipv6, " [2001:db8::1]:80 ")] {
+        assert!(lines(&Layout { family: Some(family), ..layout(FileFormat::Haproxy) }, &entries).contains(address));
+    }
 }
