@@ -62,6 +62,12 @@ class Chart(unittest.TestCase):
         endpoint = objects["PodMonitor", "ward"]["spec"]["podMetricsEndpoints"][0]
         self.assertEqual((endpoint["scheme"], endpoint["authorization"]["credentials"]["name"]), ("https", "auditor"))
 
+    def test_the_manuals_dns_option_reaches_the_supers(self) -> None:
+        section = (FOLDER / "../../docs/kubernetes.md").read_text().split("## DNS queries")[1]
+        values = yaml.safe_load(section.split("```")[1].removeprefix("yaml"))
+        options = super_pod(**values["supers"])["spec"]["dnsConfig"]["options"]
+        self.assertEqual(options, [{"name": "ndots", "value": "2"}])
+
     def test_only_node_settings_restart_supers(self):
         before, reloaded = super_pod(), {}
         for section, key, needs_restart in config_keys("super"):
