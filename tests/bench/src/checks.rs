@@ -13,7 +13,7 @@ use clap::Args;
 
 use self::engine::EngineProcess;
 pub(crate) use self::engine::{AS_ENGINE, run_engine};
-pub(crate) use self::peers::{Exporter, Nginx, find_peers, start_nginx, trust_nginx};
+pub(crate) use self::peers::{DOMAIN, Exporter, Nginx, find_peers, start_nginx, trust_nginx};
 use crate::figures::{Samples, print_target};
 
 /// The check of a mirror: it reads a time from a small file, and compares its age with a limit.
@@ -61,16 +61,16 @@ fn compare_engines(options: &Options, nginx: &Nginx, exporter: &Path, dir: &Path
     let mut met = true;
     for (scheme, address, target) in [("http", nginx.http, 0.25), ("https", nginx.https, 0.5)] {
         let mut engine = EngineProcess::start(options, scheme, address, dir)?;
-        let (url, time) = (format!("{scheme}://{address}{PATH}"), Duration::from_millis(options.round_ms / 2));
+        let (urls, time) = ([format!("{scheme}://{address}{PATH}")], Duration::from_millis(options.round_ms / 2));
         let (mut ours, mut theirs, mut passed) = (Samples::default(), Samples::default(), 0);
         // The first turn loads the authorities, and grows the heaps.
         engine.round()?;
-        exporter.probe(&url, time / 5)?;
+        exporter.probe(&urls, time / 5)?;
         for _ in 0..options.rounds {
             let round = engine.round()?;
             ours.push(round.cpu / round.passed.max(1));
             passed += round.passed;
-            theirs.push(exporter.probe(&url, time)?);
+            theirs.push(exporter.probe(&urls, time)?);
         }
         let (ours, theirs) = (ours.ms(50) * 1_000.0, theirs.ms(50) * 1_000.0);
         println!("\n{scheme}, median µs per check");

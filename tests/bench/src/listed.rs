@@ -1,7 +1,9 @@
 //! Members without a follower: the time of a sync, and what such a member costs a super.
 //!
 //! Each list gets a new super. The baselines are from the same run: the blackbox exporter, a super with followers, and
-//! a list with a tenth of the members.
+//! a list with a tenth of the members. Each member has a name, which the super and the exporter look up for every check.
+
+mod names;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,10 +12,12 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use test_cluster::kit::try_until;
+use test_cluster::net::namespaces;
 
+use self::names::NameServer;
 use crate::checks::{Exporter, Nginx, PATH, config_sections, find_peers, trust_nginx};
 use crate::figures::print_target;
-use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, own_address, wait_for_first_turns};
+use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{SuperProcess, Usage, node_command};
 
 /// The short list has the members divided by this.
@@ -57,25 +61,31 @@ struct Cost {
 /// Runs the benchmark. Returns whether all targets were met.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let Some((nginx, exporter)) = find_peers("listed members")? else { return Ok(true) };
+    namespaces::enter()?;
+    if !namespaces::in_own_namespaces() {
+        ensure!(std::env::var_os("CI").is_none(), "this machine allows no network namespace, and CI is set");
+        eprintln!("SKIPPED: listed members were not measured: their name server needs namespaces and iproute2");
+        return Ok(true);
+    }
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
+    let dns = NameServer::start(dir)?;
     let (nginx, exporter) = (Nginx::start(&nginx, dir, options.members)?, Exporter::start(&exporter, dir)?);
-    let http_url = |number| format!("http://{}:{}", own_address(number), nginx.http.port());
-    // The certificate names one address, so these members differ in their paths.
-    let https_url = |number| format!("https://{}/{number}", nginx.https);
+    let http_url = |number| names::url("http", number, nginx.http.port());
+    let https_url = |number| names::url("https", number, nginx.https.port());
 
     println!("one super, rounds of {} ms", options.round_ms);
     println!("  scheme  members   sync ms  again ms  ms/round    passed  KiB/member   read ms");
-    let short = measure_list(options, options.members / GROWTH, &http_url, dir)?;
-    let (http, http_probe) = measure_beside_exporter(options, &exporter, &http_url, dir)?;
-    let (https, https_probe) = measure_beside_exporter(options, &exporter, &https_url, dir)?;
+    let short = measure_list(options, options.members / GROWTH, &http_url, &dns, dir)?;
+    let (http, http_probe) = measure_beside_exporter(options, &exporter, &http_url, &dns, dir)?;
+    let (https, https_probe) = measure_beside_exporter(options, &exporter, &https_url, &dns, dir)?;
     let followers = options.followers.unwrap_or(options.members);
     let follower_kib = measure_followers(followers, options.round_ms)? / f64::from(followers);
 
     println!("\n{} members", options.members);
     let mut met = print_target("a sync", http.sync_seconds, 5.0, "s");
     met &= print_target("a second sync against the first", http.second_sync_seconds / http.sync_seconds, 1.0, "x");
-    for (scheme, cost, probe, target) in [("http", &http, http_probe, 0.25), ("https", &https, https_probe, 0.33)] {
+    for (scheme, cost, probe, target) in [("http", &http, http_probe, 0.2), ("https", &https, https_probe, 0.33)] {
         let (ours, theirs) = (cost.round_seconds * 1e6 / cost.passed, probe.as_secs_f64() * 1e6);
         println!("\n{scheme}: the super needs {ours:.0} µs per check, and the blackbox exporter {theirs:.0} µs");
         met &= print_target(&format!("{scheme}: time against the exporter"), ours / theirs, target, "x");
@@ -109,22 +119,32 @@ fn measure_beside_exporter(
     options: &Options,
     exporter: &Exporter,
     url: &dyn Fn(u32) -> String,
+    dns: &NameServer,
     dir: &Path,
 ) -> Result<(Cost, Duration)> {
-    let (target, time) = (url(0) + PATH, PROBING.min(Duration::from_millis(options.round_ms / 2)));
+    // Parallel probes of a single name would share their lookups.
+    let targets: Vec<String> = (0..options.members).map(|number| url(number) + PATH).collect();
+    let time = PROBING.min(Duration::from_millis(options.round_ms / 2));
     // The first turn loads the authorities, and grows the heap.
-    exporter.probe(&target, time / 5)?;
-    let before = exporter.probe(&target, time)?;
-    let cost = measure_list(options, options.members, url, dir)?;
-    Ok((cost, (before + exporter.probe(&target, time)?) / 2))
+    exporter.probe(&targets, time / 5)?;
+    let before = exporter.probe(&targets, time)?;
+    let cost = measure_list(options, options.members, url, dns, dir)?;
+    Ok((cost, (before + exporter.probe(&targets, time)?) / 2))
 }
 
 /// `url` gives the URL of the member with a number, and `nginx_dir` has the authority of its certificate.
-fn measure_list(options: &Options, members: u32, url: &dyn Fn(u32) -> String, nginx_dir: &Path) -> Result<Cost> {
+fn measure_list(
+    options: &Options,
+    members: u32,
+    url: &dyn Fn(u32) -> String,
+    dns: &NameServer,
+    nginx_dir: &Path,
+) -> Result<Cost> {
     let (dir, mut command) = (tempfile::tempdir()?, node_command(None)?);
     trust_nginx(&mut command, nginx_dir);
     let node = SuperProcess::alone_with(command, dir.path(), options.round_ms, &config_sections())?;
     let idle = idle_usage(&node)?;
+    let earlier_lookups = dns.lookups();
 
     let row = |number| json!({ "url": url(number), "labels": { "country": "DE", "weight": "10" } });
     let body = json!({ "rows": (0..members).map(row).collect::<Vec<_>>() }).to_string();
@@ -142,6 +162,10 @@ fn measure_list(options: &Options, members: u32, url: &dyn Fn(u32) -> String, ng
     let last = settled + u64::from(options.rounds);
     try_until(ATTACH_TIMEOUT, "the measured rounds to be settled", || Ok(node.settled()? >= last))?;
     let passed: u64 = node.rounds(settled, last)?.iter().map(|round| round.passed).sum();
+    // Stored addresses would save much in these short rounds, and nothing in the rounds of a real list.
+    let checks: u64 = node.rounds(synced, last)?.iter().map(|round| round.passed).sum();
+    let lookups = dns.lookups() - earlier_lookups;
+    ensure!(lookups >= checks, "{checks} checks made only {lookups} lookups, so their cost would be understated");
 
     let cost = Cost {
         members,

@@ -22,6 +22,8 @@ use crate::process::cpu_seconds;
 
 /// Connections on which the exporter is asked for probes. Like those of Prometheus, they stay open.
 const CLIENTS: usize = 8;
+/// The certificate of nginx is valid for all names in this domain.
+pub(crate) const DOMAIN: &str = "bench.test";
 
 /// The programs nginx and the exporter. If one is missing, this prints that `what` was not measured; in CI it fails.
 pub(crate) fn find_peers(what: &str) -> Result<Option<(PathBuf, PathBuf)>> {
@@ -77,7 +79,8 @@ impl Nginx {
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         authority.distinguished_name.push(DnType::CommonName, "bench");
         let (authority, key) = (CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?, KeyPair::generate()?);
-        let certificate = CertificateParams::new([https.ip().to_string()])?.signed_by(&key, &authority)?;
+        let names = [https.ip().to_string(), format!("*.{DOMAIN}")];
+        let certificate = CertificateParams::new(names)?.signed_by(&key, &authority)?;
         fs::write(dir.join("authority.pem"), authority.pem())?;
         fs::write(dir.join("nginx.pem"), certificate.pem() + &key.serialize_pem())?;
 
@@ -117,9 +120,10 @@ impl Exporter {
         Ok(Self { address, process: start_server("the exporter", trust_nginx(&mut command, dir), address)? })
     }
 
-    /// Has the URL probed for some time, as fast as possible. Returns the exporter's processor time per probe.
-    pub(crate) fn probe(&self, url: &str, time: Duration) -> Result<Duration> {
-        let (address, route): (_, Arc<str>) = (self.address, format!("/probe?target={url}").into());
+    /// Has the URLs probed in turn, as fast as possible. Returns the exporter's processor time per probe.
+    pub(crate) fn probe(&self, urls: &[String], time: Duration) -> Result<Duration> {
+        let address = self.address;
+        let routes: Arc<[String]> = urls.iter().map(|url| format!("/probe?target={url}")).collect();
         let cpu = || cpu_seconds(&Path::new("/proc").join(self.process.id().to_string()));
         let before = cpu()?;
         let probes = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
@@ -132,11 +136,11 @@ impl Exporter {
             }
             let senders = Arc::new(senders);
             let probe = move |number: usize| {
-                let (senders, route) = (Arc::clone(&senders), Arc::clone(&route));
+                let (senders, routes) = (Arc::clone(&senders), Arc::clone(&routes));
                 async move {
                     let mut sender = senders.get(number % CLIENTS).context("no connection")?.lock().await;
-                    let request =
-                        hyper::Request::get(&*route).header("host", address.to_string()).body(String::new())?;
+                    let route = routes.get(number % routes.len()).context("no URL")?;
+                    let request = hyper::Request::get(route).header("host", address.to_string()).body(String::new())?;
                     sender.ready().await?;
                     let metrics = sender.send_request(request).await?.into_body().collect().await?.to_bytes();
                     let metrics = String::from_utf8_lossy(&metrics);
