@@ -3,13 +3,12 @@
 //! A common cause is a change in most services at once. A super's checks show one if most of the other services that
 //! were working:
 //! - fail in the same way; or
-//! - measure more than half of the time that failed, and clearly more than they usually do. An origin that stops, or a
-//!   clock that is slightly wrong, pushes members over the limit one by one, so the first ones fail alone.
+//! - come close to the time that failed. An origin that stops, a clock that is slightly wrong or a slow uplink pushes
+//!   members over the limit one by one, so the first ones fail alone.
+//!
+//! No mirror is fresher than its origin. So an origin has stopped only if the freshest mirrors are old too.
 //!
 //! A service that does not reply is left out when replies are compared.
-//!
-//! Healthy services are at most half as old as the limit allows, or usually that old. So neither their age nor their
-//! distance explains the failure of another one.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -21,17 +20,28 @@ use super::failure::{Failure, MAX_EXCUSE_MS};
 use super::report::{CheckColumns, CheckReport};
 use super::result::{CheckOutcome, CheckResult, HostReason};
 use crate::members::Member;
-use crate::{Seat, State};
+use crate::{FeatureLevel, Seat, State};
 
 /// A time is unusual if it exceeds the usual one by more than that divided by this.
 const UNUSUAL_DIVISOR: u64 = 4;
+/// A mirror is old above this share of the age that failed. Half would be too little: just before an update reaches them,
+/// healthy mirrors are a little more than half as old as one that has missed the previous update.
+const OLD_PERCENT: u64 = 60;
+/// A mirror is fresh up to this share of the age that failed. Those behind a stopped origin are at least half as old.
+const FRESH_PERCENT: u64 = 40;
+/// An origin works if one in this many mirrors is fresh, and at least [`MIN_FRESH`].
+const FRESH_DIVISOR: usize = 10;
+/// A single fresh mirror may write its own timestamp, or be an origin that the others cannot reach.
+const MIN_FRESH: usize = 2;
+/// The unit of the values that are ages, µs. Other times, such as offsets, have no origin.
+const AGE_UNIT_US: u64 = 1_000_000;
 
 /// The medians that one super usually measures in passed checks, µs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UsualTimes {
     #[n(0)]
     pub(super) seat: Seat,
-    /// The size of the values that are times, such as ages or offsets.
+    /// The size of the values that are times, such as ages or offsets. 0 from feature level 8 on.
     #[n(1)]
     value_us: u64,
     #[n(2)]
@@ -72,15 +82,32 @@ struct Resemblance {
     others: usize,
     failing: usize,
     changed: usize,
+    /// 0 unless an age has failed.
+    fresh: usize,
+}
+
+/// What the other services show about a failure, in ascending order of what it excuses.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Comparison {
+    Lone,
+    /// Most mirrors are old, but the freshest show that the origin works.
+    Lagging,
+    Shared,
 }
 
 impl Resemblance {
     /// `None` without other services.
-    const fn is_common(self) -> Option<bool> {
+    const fn comparison(self) -> Option<Comparison> {
         if self.others == 0 {
             return None;
         }
-        Some(2 * self.failing > self.others || 2 * self.changed > self.others)
+        if 2 * self.failing <= self.others && 2 * self.changed <= self.others {
+            return Some(Comparison::Lone);
+        }
+        if self.fresh >= MIN_FRESH && FRESH_DIVISOR * self.fresh >= self.others {
+            return Some(Comparison::Lagging);
+        }
+        Some(Comparison::Shared)
     }
 }
 
@@ -132,12 +159,19 @@ impl<'a> Evidence<'a> {
         }
         let round = self.state.meta.settled.next();
         let mut failure = stored.unwrap_or(Failure::new(round));
-        match self.deciding_failures(at, member).next() {
-            Some((_, result)) if self.is_shared(at, member) => {
-                let measured_ms = self.value_us(result).unwrap_or(0).unsigned_abs() / 1_000;
+        let settings = &self.state.meta.settings;
+        let value_us = self.deciding_failures(at, member).next().and_then(|(_, result)| self.value_us(result));
+        let measured_ms = value_us.unwrap_or(0).unsigned_abs() / 1_000;
+        match self.comparison(at, member) {
+            Comparison::Shared => failure.add_shared(round, measured_ms, self.has_reply(at)),
+            // The origin may have returned just before this first failure, so the member gets the time to catch up.
+            Comparison::Lagging if stored.is_none() => {
                 failure.add_shared(round, measured_ms, self.has_reply(at));
+                failure.add_lone(round, settings);
             }
-            Some(_) | None => failure.add_lone(round, &self.state.meta.settings),
+            // A failure that the super's link may have caused must not become the member's own.
+            Comparison::Lone if self.checks.is_doubted(at) => {}
+            Comparison::Lagging | Comparison::Lone => failure.add_lone(round, settings),
         }
         Some(failure)
     }
@@ -166,29 +200,31 @@ impl<'a> Evidence<'a> {
         self.checks.failures(at).filter(move |(seat, _)| seats == 0 || seat.is_in(seats))
     }
 
-    /// Whether every deciding super that can compare the member with others shows a common cause.
-    fn is_shared(&self, at: usize, member: &Member) -> bool {
-        let answers =
-            self.deciding_failures(at, member).filter_map(|(seat, result)| self.is_common_at(seat, at, member, result));
-        if let Some(is_shared) = answers.reduce(|one, other| one && other) {
-            return is_shared;
+    /// A cause is common only if every deciding super that can compare the member with others shows it.
+    fn comparison(&self, at: usize, member: &Member) -> Comparison {
+        let at_seat = |(seat, result)| self.compare_at(seat, at, member, result).comparison();
+        if let Some(comparison) = self.deciding_failures(at, member).filter_map(at_seat).min() {
+            return comparison;
         }
-        let Some((_, result)) = self.deciding_failures(at, member).next() else { return false };
+        let Some((_, result)) = self.deciding_failures(at, member).next() else { return Comparison::Lone };
         let mut all = Resemblance::default();
         for seat in self.views.keys() {
             let one = self.compare_at(*seat, at, member, result);
             all.others += one.others;
             all.failing += one.failing;
             all.changed += one.changed;
+            // Several supers may have checked the same mirror.
+            all.fresh = all.fresh.max(one.fresh);
         }
         // If the only service that was working fails, then all do. So do all that reply, if the only one is behind.
         let left_out = if matches!(self.symptom(result), Symptom::Behind(_)) { self.unanswered } else { 0 };
-        all.is_common().unwrap_or(self.working - left_out == 1 && self.was_working(member) && has_passed_before(member))
+        let is_only_one = self.working - left_out == 1 && self.was_working(member) && has_passed_before(member);
+        all.comparison().unwrap_or(if is_only_one { Comparison::Shared } else { Comparison::Lone })
     }
 
     /// Whether the checks of one super show a common cause of a failure; `None` if it checked no other working service.
     pub(super) fn is_common_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Option<bool> {
-        self.compare_at(seat, at, member, failed).is_common()
+        self.compare_at(seat, at, member, failed).comparison().map(|comparison| comparison != Comparison::Lone)
     }
 
     fn compare_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Resemblance {
@@ -201,28 +237,33 @@ impl<'a> Evidence<'a> {
             others: all.others - own.others,
             failing: all.failing - own.failing,
             changed: all.changed - own.changed,
+            fresh: all.fresh - own.fresh,
         }
     }
 
     fn compare(&self, view: &View, usual: Option<&UsualTimes>, failed: CheckResult) -> Resemblance {
         let alike = view.failed.get(&self.symptom(failed)).map_or(&[][..], Vec::as_slice);
-        let mut resemblance = Resemblance { others: view.services, failing: alike.len(), changed: 0 };
+        let mut resemblance = Resemblance { others: view.services, failing: alike.len(), changed: 0, fresh: 0 };
         if failed.verdict.is_by_component() {
             resemblance.others -= view.failed.get(&Symptom::NoReply).map_or(0, Vec::len);
         }
-        let count_changed = |measure, time_us: i64, usual_us: u64| {
-            let unusual_us = usual_us.saturating_add(usual_us / UNUSUAL_DIVISOR);
-            let times = view.measured.get(&measure).map_or(&[][..], Vec::as_slice);
-            count_beyond(times, time_us, unusual_us.max(time_us.unsigned_abs() / 2))
-        };
+        let measured = |measure| view.measured.get(&measure).map_or(&[][..], Vec::as_slice);
         if let Some(value_us) = self.value_us(failed) {
+            let values = measured(Measure::Value(failed.verdict.reason));
+            let size_us = value_us.unsigned_abs();
             // A mirror that is far behind other stale ones has a cause of its own.
-            resemblance.failing = count_beyond(alike, value_us, value_us.unsigned_abs() / 2);
-            let usual_us = usual.map_or(0, |usual| usual.value_us);
-            resemblance.changed = count_changed(Measure::Value(failed.verdict.reason), value_us, usual_us);
+            resemblance.failing = count_beyond(alike, value_us, size_us / 2);
+            if !self.state.has_level(FeatureLevel::EIGHT) {
+                resemblance.changed = count_unusual(values, value_us, usual.map_or(0, |usual| usual.value_us));
+            } else if failed.verdict.time_unit_us(self.reasons) == Some(AGE_UNIT_US) {
+                resemblance.changed = count_beyond(values, value_us, size_us / 100 * OLD_PERCENT);
+                resemblance.fresh = values.len() - count_beyond(values, value_us, size_us / 100 * FRESH_PERCENT);
+            } else {
+                resemblance.changed = count_beyond(values, value_us, size_us / 2);
+            }
         } else if failed.verdict.reason == HostReason::Timeout.code() {
             let usual_us = usual.map_or(0, |usual| usual.duration_us);
-            resemblance.changed = count_changed(Measure::Duration, failed.duration_us.into(), usual_us);
+            resemblance.changed = count_unusual(measured(Measure::Duration), failed.duration_us.into(), usual_us);
         }
         resemblance
     }
@@ -287,7 +328,9 @@ impl<'a> Evidence<'a> {
         let mut values = Vec::new();
         let mut durations = Vec::new();
         for result in columns.results().filter(|result| result.verdict.outcome == CheckOutcome::Passed) {
-            values.extend(self.value_us(result));
+            if !self.state.has_level(FeatureLevel::EIGHT) {
+                values.extend(self.value_us(result));
+            }
             durations.push(result.duration_us.into());
         }
         let duration_us = median(&mut durations)?.unsigned_abs();
@@ -309,16 +352,25 @@ fn count_beyond(times: &[i64], failed: i64, threshold: u64) -> usize {
     }
 }
 
+/// The number of ascending `times` that are more than half of `failed`, and clearly more than usual.
+fn count_unusual(times: &[i64], failed: i64, usual: u64) -> usize {
+    let unusual = usual.saturating_add(usual / UNUSUAL_DIVISOR);
+    count_beyond(times, failed, unusual.max(failed.unsigned_abs() / 2))
+}
+
 /// The lower median.
 fn median(times: &mut [i64]) -> Option<i64> {
     let middle = times.len().checked_sub(1)? / 2;
     Some(*times.select_nth_unstable(middle).1)
 }
 
-/// A usual time falls at once, and rises over about a week. So a stopped origin does not become usual while it matters.
+/// A usual time falls at once, and rises over about a week. So a slow uplink does not become usual while it matters.
 fn follow(usual_us: u64, now_us: u64, interval_ms: u64) -> u64 {
     if now_us <= usual_us {
         return now_us;
     }
     usual_us + (now_us - usual_us).div_ceil((MAX_EXCUSE_MS / interval_ms.max(1)).max(1))
 }
+
+#[cfg(test)]
+mod tests;

@@ -29,6 +29,9 @@ impl Verdict {
     /// component's, and merge differently.
     pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
         use HostReason::*;
+        if self.reason == NoAddress.code() && level < FeatureLevel::EIGHT {
+            return Unresolved.into();
+        }
         if self.reason == NoSecret.code() && level < FeatureLevel::EIGHT {
             return NotPrepared.into();
         }
