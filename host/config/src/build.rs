@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 
+use kernel::Settings;
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::Service;
@@ -105,6 +106,7 @@ fn apply_settings(values: &mut Values, config: &mut Config) {
             Err(error) => values.report(&entry.name, error.to_string(), ""),
         }
     }
+    config.settings.fit_periods(&Settings::default(), |key| values.configured(key).is_some());
 }
 
 fn advertise(values: &mut Values) -> Option<PeerAddress> {

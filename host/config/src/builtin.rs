@@ -32,7 +32,7 @@ pub const BAN: Builtin = Builtin {
     name: "ban-strikes",
     slot: Slot::Ban,
     component: include_bytes!("../assets/policies/ban-strikes.wasm"),
-    config: r#"{"ban":5,"ban_rounds":60,"suspend":3,"warn":2}"#,
+    config: r#"{"ban":5,"suspend":3,"warn":2}"#,
 };
 
 /// The default signing policy.

@@ -250,7 +250,7 @@ keys! {
         "public config that the component receives as JSON";
     "policy.ban.component" = "builtin:ban-strikes", SUPER, BAN_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";
-    "policy.ban.config" = { warn = 2, suspend = 3, ban = 5, ban_rounds = 60 }, SUPER, BAN_CONFIG: String = types::JSON,
+    "policy.ban.config" = { warn = 2, suspend = 3, ban = 5 }, SUPER, BAN_CONFIG: String = types::JSON,
         "public config that the component receives as JSON";
     "policy.signing.component" = "builtin:sign-basic", SUPER, SIGNING_COMPONENT: Option<Component> = component(false),
         "`builtin:NAME`, or a .wasm file relative to this one";

@@ -25,6 +25,12 @@ fn check(text: &str, expected: &str) {
 }
 
 #[test]
+fn long_rounds_shorten_the_periods_that_the_file_leaves_out() {
+    let config = read("node.role = \"super\"\nround.interval_ms = 900000\nstatements.rounds = 360").unwrap();
+    assert_eq!((config.settings.moves_rounds, config.settings.statement_rounds), (24, 360));
+}
+
+#[test]
 fn a_role_is_the_only_required_key() {
     let config = read("[node]\nrole = \"super\"").unwrap();
     assert_eq!(config.name, "super");
@@ -36,7 +42,7 @@ fn a_role_is_the_only_required_key() {
     assert!(config.supers.is_empty() && config.configured_settings.is_empty() && config.warnings.is_empty());
     let ban = &config.policies[&Slot::Ban];
     assert_eq!(ban.component.to_string(), "builtin:ban-strikes");
-    assert_eq!(ban.config, r#"{"ban":5,"ban_rounds":60,"suspend":3,"warn":2}"#);
+    assert_eq!(ban.config, r#"{"ban":5,"suspend":3,"warn":2}"#);
     let signing = &config.policies[&Slot::Signing];
     assert_eq!(
         (signing.component.to_string().as_str(), signing.config.as_str()),

@@ -280,7 +280,7 @@ mod tests {
         let raised = ["ban: 5 → 40 (50 s → 6 min 40 s)"];
         assert_eq!(texts(strikes(builtin::BAN.config), strikes(r#"{"ban":40}"#)), raised);
         assert_eq!(texts(strikes("{}"), strikes(r#"{"ban":40}"#)), raised);
-        assert_eq!(texts(strikes(r#"{"ban_rounds":6}"#), strikes("{}")), ["ban_rounds: 6 → 60 (1 min → 10 min)"]);
+        assert_eq!(texts(strikes(r#"{"ban":6}"#), strikes("{}")), ["ban: 6 → 5 (1 min → 50 s)"]);
         assert!(texts(strikes(builtin::BAN.config), strikes("{}")).is_empty());
     }
 

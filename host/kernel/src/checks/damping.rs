@@ -3,9 +3,10 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{RoundId, Settings};
+use crate::{FeatureLevel, Meta, RoundId, Settings};
 
-/// After this many rounds without a failure, a member's earlier ones are forgotten. No wait has more rounds.
+/// The [period](Settings::period_rounds) without a failure after which a member's earlier ones are forgotten.
+/// No wait has more rounds.
 pub const STEADY_ROUNDS: u64 = 64;
 /// Longest wait, ms.
 pub const MAX_WAIT_MS: u64 = 3_600_000;
@@ -28,12 +29,14 @@ pub struct Damping {
 }
 
 impl Damping {
-    pub(super) fn after_pass(before: Option<Self>, round: RoundId) -> Option<Self> {
+    pub(super) fn after_pass(before: Option<Self>, round: RoundId, meta: &Meta) -> Option<Self> {
         let before = before?;
         if before.is_failing {
             return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
-        if round.since(before.recovered) >= STEADY_ROUNDS {
+        let steady_rounds =
+            if meta.level >= FeatureLevel::EIGHT { meta.settings.period_rounds(STEADY_ROUNDS) } else { STEADY_ROUNDS };
+        if round.since(before.recovered) >= steady_rounds {
             return None;
         }
         Some(before)
@@ -43,10 +46,15 @@ impl Damping {
         Some(Self { is_failing: true, was_silent: !has_reply, ..before.unwrap_or_default() })
     }
 
-    pub(super) fn after_shared_failure(before: Option<Self>, has_reply: bool, round: RoundId) -> Option<Self> {
+    pub(super) fn after_shared_failure(
+        before: Option<Self>,
+        has_reply: bool,
+        round: RoundId,
+        meta: &Meta,
+    ) -> Option<Self> {
         // While the origin is stopped, a reply is the only recovery that a port can show.
         if has_reply && before.is_some_and(|before| before.was_silent) {
-            return Self::after_pass(before, round);
+            return Self::after_pass(before, round, meta);
         }
         let before = before.filter(|before| before.recoveries > 0)?;
         Some(Self { is_failing: false, was_silent: false, ..before })
@@ -62,5 +70,22 @@ impl Damping {
     /// Whether a member with this record need not wait in a round.
     pub(super) fn is_steady(damping: Option<Self>, settings: &Settings, round: RoundId) -> bool {
         damping.is_none_or(|damping| damping.return_round(settings) <= round)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scripts::world::World;
+
+    #[test]
+    fn a_relapse_is_forgotten_after_six_hours_of_long_rounds() {
+        for (steady_rounds, wait) in [(23, 4), (24, 1)] {
+            let mut world = World::with_pool("observe", "ABC");
+            world.change_meta(|meta| meta.settings.interval_ms = 900_000);
+            world.check_round("fpp");
+            (0..=steady_rounds).for_each(|_| drop(world.check_round("ppp")));
+            world.check_round("fpp");
+            assert_eq!((1..9).find(|_| (world.check_round("ppp"), world.pooled()).1 == "ABC"), Some(wait));
+        }
     }
 }

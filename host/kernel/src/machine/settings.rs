@@ -13,11 +13,13 @@ use minicbor::{Decode, Encode};
 use crate::VersionRange;
 use crate::base::limits::REASON_BYTES;
 use crate::checks::CheckMode;
+use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::ADMISSION_NAMES;
 use crate::points::address::ADDRESS_FORMS;
 use crate::policies::decide::LimitSettings;
 
 mod encoding;
+mod periods;
 
 /// One key of the settings, as the config file, `cluster set` and the docs describe it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub struct SettingKey {
     pub min: u64,
     /// Largest value.
     pub max: u64,
-    /// Value of a new cluster.
+    /// Value of a new cluster with rounds of the default length.
     pub default: u64,
     /// Whether the value is written `true` or `false`.
     pub is_bool: bool,
@@ -132,14 +134,14 @@ settings! {
     13 joins_round: "guardrails.joins_round", number, 1, 1_000_000, 500, "new members per round";
     14 joins_group_round: "guardrails.joins_group_round", number, 1, 1_000_000, 10, "new members per round from one network (/24, /64 or /48)";
     15 group_members: "guardrails.group_members", number, 1, 1_000_000, 100, "most members of one network (/24, /64 or /48)";
-    16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban";
+    16 probation_rounds: "guardrails.probation_rounds", number, 0, 10_000, 10, "trusted rounds of probation after a ban; the default lasts at most 6 hours";
     17 ban_rounds_max: "guardrails.ban_rounds_max", number, 1, 100_000_000, 0, "longest ban, rounds; 0 = 30 days of rounds";
     18 forget_days: "guardrails.forget_days", number, 1, 3_650, 30, "days after which a member that left is removed; its earned points go to its wallet, unless they wait for a payout";
     19 bans_round_bp: "guardrails.bans_round_bp", number, 0, 10_000, 500, "new bans per round, basis points of the queue";
     20 bans_round_min: "guardrails.bans_round_min", number, 0, 1_000_000, 3, "new bans per round that are always allowed";
     21 moves_bp: "guardrails.moves_bp", number, 100, 10_000, 2_000, "members that may be suspended or banned within `moves_rounds`, basis points of the queue";
     22 moves_min: "guardrails.moves_min", number, 1, 1_000_000, 5, "members that may always be suspended or banned within `moves_rounds`";
-    23 moves_rounds: "guardrails.moves_rounds", number, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds";
+    23 moves_rounds: "guardrails.moves_rounds", number, 1, 1_000_000, 360, "period for `moves_bp` and `moves_min`, rounds; the default lasts at most 6 hours";
     24 points_member: "guardrails.points_member", number, 0, 1_000_000_000, 1_000, "most points issued per round, per member of the queue";
     25 wallet_fee: "guardrails.wallet_fee", number, 0, 1_000, 1, "fee for the first credit to a new wallet, points";
     26 tariff_max: "guardrails.tariff_max", number, 0, 1_000, 1_000, "upper limit for the minimum penalty and for record fees, points";
@@ -167,12 +169,12 @@ settings! {
     48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";
     49 stuck_turns: "records.stuck_turns", number, 1, 1_000, 3, "turns of the whole set without a quorum before a batch is reported as stuck";
     50 quorum: "records.quorum", number, 0, 64, 0, "signatures that seal a batch: more than two thirds of the validators; 0 = the minimum";
-    51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none";
+    51 statement_rounds: "statements.rounds", number, 0, 1_000_000, 360, "rounds between two statements of all balances and standings, which the validators sign; 0 = none; the default lasts at most 6 hours";
     52 prior_failures_milli: "forecast.prior_failures_milli", number, 1, 1_000_000, 175, "failures that each node is assumed to start with, thousandths";
     53 prior_hours_milli: "forecast.prior_hours_milli", number, 1, 1_000_000, 750, "hours up that each node is assumed to start with, thousandths";
     54 maintenance_minutes: "guardrails.maintenance_minutes", number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
     55 checks_mode: "checks.mode", check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
-    56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 5,000; at most half the interval";
+    56 checks_timeout_ms: "checks.timeout_ms", number, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 10,000; at most half the interval";
     57 admission: "cluster.admission", admission, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
     58 payout_addresses: "payouts.addresses", address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
     59 hide_payout_addresses: "payouts.hide_addresses", switch, 0, 1, 0, "show a payout address only to operators, and to the key of its node or owner";
@@ -334,9 +336,9 @@ impl Settings {
         CheckMode::from_number(self.checks_mode)
     }
 
-    /// The effective time limit of a check, ms. If the setting is 0, this is a quarter of the interval, at most 5 s.
+    /// The effective time limit of a check, ms. If the setting is 0, this is a quarter of the interval, at most 10 s.
     pub fn check_timeout_ms(&self) -> u64 {
-        if self.checks_timeout_ms == 0 { (self.interval_ms / 4).min(5_000) } else { self.checks_timeout_ms }
+        if self.checks_timeout_ms == 0 { (self.interval_ms / 4).min(CLIENT_TIMEOUT_MS) } else { self.checks_timeout_ms }
     }
 
     /// The effective length of the longest ban, rounds. If the setting is 0, this is 30 days.

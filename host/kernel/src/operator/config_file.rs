@@ -106,6 +106,7 @@ impl FileReading {
                 named.insert(Settings::full_name(name));
             }
         }
+        settings.fit_periods(&Settings::default(), |key| named.contains(key));
         let entries = settings.entries().into_iter().map(|(name, text)| {
             let effective = FileValue::Setting(text);
             let written = if named.contains(name) { effective.clone() } else { FileValue::Absent };
@@ -252,6 +253,11 @@ impl State {
         let FileKey::Setting(name) = key else { return true };
         name == Settings::ACCEPT_VERSIONS
             || Settings::KEYS.iter().any(|known| known.name == name && self.has_level(known.level()))
+    }
+
+    /// Whether the config file of any super names a setting.
+    pub(crate) fn is_set_in_a_file(&self, name: &str) -> bool {
+        self.file_history(&FileKey::Setting(name.into())).is_some_and(KeyHistory::is_named)
     }
 
     fn file_history(&self, key: &FileKey) -> Option<&KeyHistory> {

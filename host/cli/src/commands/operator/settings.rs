@@ -37,12 +37,17 @@ impl ShowSettings {
         // In a super's folder, this shows the cluster that `cluster set` changes.
         let api = self.source.with_level(self.source.connection.with_default_config().api()?);
         let mut answer = api.get("/v1/settings").await?;
+        let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
+        let mut defaults = interval_ms.map(Settings::for_interval).unwrap_or_default();
+        defaults.interval_ms = Settings::default().interval_ms;
         if let Some(settings) = answer.get_mut("settings").and_then(Value::as_object_mut) {
             let has_text = |key: &str| self.text.as_ref().is_none_or(|text| key.contains(text.as_str()));
-            settings.retain(|key, value| has_text(key) && (!self.changed || other_default(key, value).is_some()));
+            settings.retain(|key, value| {
+                has_text(key) && (!self.changed || other_default(&defaults, key, value).is_some())
+            });
         }
         let view = decode(&answer)?;
-        self.source.output().print(&answer, |_| settings_text(&view))?;
+        self.source.output().print(&answer, |_| settings_text(&view, &defaults))?;
         if let Some(slot) = self.text.and_then(|text| text.parse::<Slot>().ok()) {
             note(&format!("the rules of the {slot} policy are not settings: see `pingward policy stage --help`"));
         }
@@ -51,17 +56,17 @@ impl ShowSettings {
 }
 
 /// The default of a key, if `value` is not the default.
-fn other_default(key: &str, value: &Value) -> Option<String> {
+fn other_default(defaults: &Settings, key: &str, value: &Value) -> Option<String> {
     let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
-    Settings::default().value(key).filter(|default| *default != text)
+    defaults.value(key).filter(|default| *default != text)
 }
 
-fn settings_text(answer: &SettingsView) -> String {
+fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
     let mut columns = Columns::new(&["key", "value", "that is", "default"]);
     for (key, value) in &answer.settings {
         let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
         let readable = field(&answer.readable.get(key.as_ref()).cloned());
-        columns.row([key.to_string(), text, readable, other_default(key, value).unwrap_or_default()]);
+        columns.row([key.to_string(), text, readable, other_default(defaults, key, value).unwrap_or_default()]);
     }
     let mut text = columns.text("no setting matches; the rules for bans and rewards are in `pingward policy list`");
     if answer.settings.len() <= MAX_EXPLAINED {
@@ -97,7 +102,7 @@ mod tests {
             "next": { "round": 9, "settings": { "guardrails.probation_rounds": 6 } },
         });
         check(
-            &settings_text(&decode(&answer).unwrap()),
+            &settings_text(&decode(&answer).unwrap(), &Settings::default()),
             "
 key                          value  that is  default
 guardrails.notice_always     false  -

@@ -85,6 +85,10 @@ impl Default for KeyHistory {
 }
 
 impl KeyHistory {
+    pub fn is_named(&self) -> bool {
+        self.copies.values().any(|copy| copy.entry.written != FileValue::Absent)
+    }
+
     /// Notes what a super's file says now.
     pub fn read(&mut self, node: NodeId, entry: &FileEntry) {
         let written = &entry.written;

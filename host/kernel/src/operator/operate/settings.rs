@@ -35,6 +35,10 @@ impl State {
             }
             next.set_unchecked(&change.key, &change.value).map_err(|error| refused(&change.key, error))?;
         }
+        if self.has_level(FeatureLevel::EIGHT) {
+            let is_named = |key: &str| changes.iter().any(|change| change.key == key) || self.is_set_in_a_file(key);
+            next.fit_periods(&self.latest_settings(), is_named);
+        }
         next.check().map_err(|error| refused(changes.last().map_or("", |change| &change.key), error))?;
         Ok(next)
     }

@@ -46,12 +46,9 @@ impl Trace {
     }
 
     /// The default settings for this trace. Joins have no limits, because the traced network admitted all its nodes.
-    /// The guardrails count moves over the same time as by default: 360 hourly rounds would hold nearly every move.
     pub fn settings(&self) -> Settings {
         let nodes = self.names.len().max(1) as u64;
-        let default = Settings::default();
-        let moves_rounds = (default.moves_rounds * default.interval_ms).div_ceil(self.interval_ms.max(1));
-        Settings { interval_ms: self.interval_ms, members: nodes, joins_round: nodes, moves_rounds, ..default }
+        Settings { members: nodes, joins_round: nodes, ..Settings::for_interval(self.interval_ms) }
     }
 }
 
