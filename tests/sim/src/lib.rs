@@ -33,6 +33,7 @@ pub mod random;
 
 mod faults;
 mod follower;
+mod link;
 mod list;
 mod members;
 mod net;
@@ -45,6 +46,7 @@ mod world;
 
 pub use faults::{FaultKind, Script};
 pub use kernel::round::blame::ExcuseKind;
+pub use link::LinkFault;
 use world::World;
 
 /// Simulated time, µs.
@@ -80,6 +82,8 @@ pub enum PlantedBug {
     LostFiles,
     /// The cluster stays at feature level 5, whose rules for checks and the pool have known faults.
     LevelFive,
+    /// The cluster stays at feature level 7, which knows neither cycles of an origin nor address families.
+    LevelSeven,
     /// Disks confirm a sync without writing.
     LyingDisk,
     /// Linearizable reads return the local state.
@@ -117,7 +121,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 19] = [
+    pub const FLAGS: [(&str, Self); 23] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -137,6 +141,10 @@ impl Scenario {
         ("--skewed-clock", Self::Scripted(Script::SkewedClock)),
         ("--cut-super", Self::Scripted(Script::CutSuper)),
         ("--new-list", Self::Scripted(Script::NewList)),
+        ("--cyclic-origin", Self::Scripted(Script::CyclicOrigin)),
+        ("--lossy-link", Self::Scripted(Script::LossyLink)),
+        ("--lost-family", Self::Scripted(Script::LostFamily)),
+        ("--lost-route", Self::Scripted(Script::LostRoute)),
     ];
 
     /// Whether followers provide services, and checks are enforced.
@@ -169,6 +177,8 @@ pub struct Options {
     pub listed: usize,
     /// Number of supers in a script; 0 = three.
     pub supers: u8,
+    /// Whether a script has rounds of 15 minutes. Its faults last for as many rounds as otherwise.
+    pub has_long_rounds: bool,
     /// An excuse that the leader leaves out, to show which scenario needs it.
     pub without: Option<ExcuseKind>,
 }

@@ -1,8 +1,6 @@
 //! The operator's list, whose members have a service and no follower. The operator gets no answers, so it repeats each
 //! sync and each claim until the leader's state has it.
 
-use std::net::IpAddr;
-
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::members::list::key_of;
 use kernel::members::list::rows::{InputRow, prepare};
@@ -34,11 +32,6 @@ impl Row {
     fn input(&self) -> InputRow {
         InputRow { url: format!("ntp://{}", self.host), ..InputRow::default() }
     }
-}
-
-/// The address to which the name of a listed member resolves.
-pub(crate) fn address_of(at: usize) -> IpAddr {
-    IpAddr::from([10, 255, (at / 256) as u8, at as u8])
 }
 
 impl World {

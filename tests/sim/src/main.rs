@@ -15,7 +15,7 @@
 //! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
 //! `--members` and `--supers` set the size of a script's cluster. `--listed` adds listed members to a script or to
 //! `--services`. `--payouts` adds payouts to any scenario, and `--without` takes one excuse out of the rules, such as
-//! `--without patience`.
+//! `--without patience`. `--long-rounds` runs a script with rounds of 15 minutes.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -46,6 +46,10 @@ fn main() -> ExitCode {
             options.closes_payouts = true;
             continue;
         }
+        if argument == "--long-rounds" {
+            options.has_long_rounds = true;
+            continue;
+        }
         if argument == "--without" {
             let name = arguments.next().unwrap_or_default();
             // The guard and the ban policy give the other excuses, so the merge cannot leave them out.
@@ -74,15 +78,19 @@ fn main() -> ExitCode {
                 eprintln!(
                     "unknown or incomplete option `{argument}`\n\
                      usage: sim [{}] [--members 2-250] [--listed 0-250] [--supers 1-5] [--without EXCUSE] [--payouts] \
-                     [--seconds N] [--seed N | --seeds A..B]",
+                     [--long-rounds] [--seconds N] [--seed N | --seeds A..B]",
                     Scenario::FLAGS.map(|(flag, _)| flag).join(" | ")
                 );
                 return ExitCode::from(2);
             }
         }
     }
-    if (options.members > 0 || options.supers > 0) && !matches!(options.scenario, Scenario::Scripted(_)) {
-        eprintln!("`--members` and `--supers` apply only to a script; add one, such as `--lone-fault`");
+    if (options.members > 0 || options.supers > 0 || options.has_long_rounds)
+        && !matches!(options.scenario, Scenario::Scripted(_))
+    {
+        eprintln!(
+            "`--members`, `--supers` and `--long-rounds` apply only to a script; add one, such as `--lone-fault`"
+        );
         return ExitCode::from(2);
     }
     if options.listed > 0 && !options.scenario.has_services() {
@@ -198,12 +206,13 @@ fn repeat_command(seed: u64, options: Options) -> String {
     let seconds =
         if options.length_us > 0 { format!("--seconds {} ", options.length_us / sim::S) } else { String::new() };
     let payouts = if options.closes_payouts { "--payouts " } else { "" };
+    let long = if options.has_long_rounds { "--long-rounds " } else { "" };
     let members = if options.members > 0 { format!("--members {} ", options.members) } else { String::new() };
     let listed = if options.listed > 0 { format!("--listed {} ", options.listed) } else { String::new() };
     let supers = if options.supers > 0 { format!("--supers {} ", options.supers) } else { String::new() };
     let without = options.without.map(|kind| format!("--without {} ", kind.name())).unwrap_or_default();
     format!(
-        "cargo run --release --bin sim -- {scenario}{members}{listed}{supers}{without}{payouts}{seconds}--seed {seed}"
+        "cargo run --release --bin sim -- {scenario}{long}{members}{listed}{supers}{without}{payouts}{seconds}--seed {seed}"
     )
 }
 

@@ -9,6 +9,7 @@ use kernel::round::{OpenRound, SignedPartialReport};
 use kernel::{Claim, Join, NodeId, Rejection, Reply};
 use wire::message::{FromFollower, ToFollower};
 
+use crate::link::LinkFault;
 use crate::raft::{Id, Message};
 use crate::random::Draw as _;
 use crate::real::RealNetwork;
@@ -120,6 +121,8 @@ pub(crate) struct Net {
     /// Number of current faults that cut a connection, by sender and receiver.
     cuts: BTreeMap<(Id, Id), u32>,
     paths: BTreeMap<(usize, Id), Path>,
+    /// The current faults of the supers' links to the members.
+    pub(crate) link_faults: Vec<(Id, LinkFault)>,
     /// Loss and jitter on all paths between followers and supers.
     pub(crate) path_lost_bp: u64,
     pub(crate) path_jitter_us: Micros,
@@ -209,7 +212,7 @@ impl World {
 
     /// A follower sends a message on a stream.
     pub(crate) fn send_to_super(&mut self, from: usize, to: Id, stream: u64, message: FollowerMessage) {
-        let delay_us = self.path_delay();
+        let delay_us = self.path_delay(to);
         let now_us = self.now_us;
         let path = self.net.paths.entry((from, to)).or_default();
         if path.uplink_cuts > 0 {
@@ -223,7 +226,7 @@ impl World {
 
     /// A super sends a message on a stream.
     pub(crate) fn send_to_follower(&mut self, from: Id, to: usize, stream: u64, message: SuperMessage) {
-        let delay_us = self.path_delay();
+        let delay_us = self.path_delay(from);
         let now_us = self.now_us;
         let path = self.net.paths.entry((to, from)).or_default();
         if path.downlink_cuts > 0 {
@@ -235,15 +238,9 @@ impl World {
         self.schedule(at_us, Event::SuperMessage { to, from, stream, message });
     }
 
-    /// Delay of a message. Lost messages are retransmitted after 200 ms, then after twice that time, and so on.
-    fn path_delay(&mut self) -> Micros {
-        let mut delay_us = 500 + self.random.below(4 * MS) + self.random.below(self.net.path_jitter_us);
-        let mut retry_us = 200 * MS;
-        while self.random.chance_bp(self.net.path_lost_bp) {
-            delay_us += retry_us;
-            retry_us *= 2;
-        }
-        delay_us
+    /// Delay of a message between a follower and a super.
+    fn path_delay(&mut self, id: Id) -> Micros {
+        500 + self.random.below(4 * MS) + self.random.below(self.net.path_jitter_us) + self.retransmission_us(id)
     }
 
     /// Cuts a path, or ends this cut if `cut` is false. `directions` selects the uplink and the downlink. When a

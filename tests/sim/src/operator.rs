@@ -94,7 +94,7 @@ impl World {
     /// Checks the group and continues a membership change.
     pub(crate) fn run_operator(&mut self) {
         let now_us = self.now_us;
-        self.schedule(now_us + CHECK_INTERVAL_US, Event::Operator);
+        self.schedule(now_us + self.plan.slowdown() * CHECK_INTERVAL_US, Event::Operator);
         for (_, id) in self.operator.shutdowns.extract_if(.., |(at_us, _)| *at_us <= now_us).collect::<Vec<_>>() {
             self.log_event(|_| format!("super {id} shuts down"));
             self.crash(id, false, false);

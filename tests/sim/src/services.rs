@@ -7,12 +7,13 @@ use kernel::base::random::{Random, mix};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
 use kernel::checks::walk::CheckPlan;
+use kernel::round::link::Path;
 use kernel::{Digest, Ip, RoundId};
 
-use crate::Micros;
 use crate::raft::Id;
 use crate::random::Draw as _;
 use crate::world::World;
+use crate::{Micros, S};
 
 pub(crate) const RIGHT_CHECK: &[u8] = b"check right";
 /// A component that fails every service.
@@ -25,10 +26,12 @@ const HEALTHY_OFFSET_MS: u64 = 20;
 pub(crate) const COPY_ROUNDS: u64 = MAX_AGE_ROUNDS / 2;
 /// The check allows a copy of this age.
 const MAX_AGE_ROUNDS: u64 = 12;
+/// A cyclic origin publishes once in this many rounds, which are six hours if they are long. The check allows twice that.
+pub(crate) const CYCLE_ROUNDS: u64 = 24;
 pub(crate) const PORT: u16 = 123;
 
 /// The texts of the check's reasons. Their codes follow.
-pub(crate) const REASONS: [&str; 3] = ["answered {number}", "clock is {micros} off", "{micros} behind"];
+pub(crate) const REASONS: [&str; 3] = ["answered {number}", "clock is {micros} off", "{seconds} behind"];
 const STATUS: u16 = 1;
 const OFFSET: u16 = 2;
 const AGE: u16 = 3;
@@ -61,6 +64,8 @@ pub(crate) struct Services {
     pub(crate) origin: u32,
     /// The time in which no service can copy from the origin.
     pub(crate) origin_stop: Range<Micros>,
+    /// Whether the origin publishes in cycles instead of all the time.
+    pub(crate) is_origin_cyclic: bool,
     /// The super that followers reach by IPv6.
     pub(crate) ipv6_super: Option<Id>,
     /// The services of the followers below this number do not listen on IPv6.
@@ -90,14 +95,18 @@ impl Services {
 }
 
 impl World {
-    /// The address from which a follower connects to a super.
-    pub(crate) fn source(&self, follower: usize, id: Id) -> Ip {
-        let (network, machine) = ((follower / 8) as u8, follower as u8);
-        if self.services.ipv6_super == Some(id) {
-            Ip::V6([0xfd, 0, 0, 0, 0, network, 0, machine, 0, 0, 0, 0, 0, 0, 0, 1])
-        } else {
-            Ip::V4([10, network, 0, machine])
+    /// The time of a super's control, which only connects to a service or looks up its name; `None` without an answer.
+    pub(crate) fn reach_service(&mut self, id: Id, member: usize, path: Path, plan: &CheckPlan) -> Option<Micros> {
+        let hangs = matches!(self.services.fault_of(member), Some((_, ServiceFault::Hangs)));
+        if self.services.is_blind(id) || hangs && path != Path::Names {
+            return None;
         }
+        Some(self.shortest_check_us(id, member, plan) / 3 + self.link_delay_us(id, member)?)
+    }
+
+    fn shortest_check_us(&self, id: Id, member: usize, plan: &CheckPlan) -> Micros {
+        let uplink_percent = self.services.slow_uplinks.get(&id).copied().unwrap_or(0);
+        plan.timeout_us * (self.distance_percent(member) + uplink_percent) / 100
     }
 
     /// The result of a super's check that begins now.
@@ -114,9 +123,8 @@ impl World {
         if drops_packets == Some(false) {
             return Verdict::from(HostReason::NoRoute).into();
         }
-        let uplink_percent = self.services.slow_uplinks.get(&id).copied().unwrap_or(0);
-        let usual_us = plan.timeout_us * (self.distance_percent(member) + uplink_percent) / 100;
-        let duration_us = usual_us + self.random.below(plan.timeout_us / 20);
+        let link_us = self.link_delay_us(id, member).unwrap_or(plan.timeout_us);
+        let duration_us = self.shortest_check_us(id, member, plan) + link_us + self.random.below(plan.timeout_us / 20);
         if drops_packets == Some(true) || fault == Some(ServiceFault::Hangs) || duration_us >= plan.timeout_us {
             self.count("checks timed out");
             let verdict = HostReason::Timeout.with(plan.timeout_us as i64);
@@ -131,7 +139,7 @@ impl World {
         let is_wrong = plan.policy == Digest::of_policy(Digest::of(WRONG_CHECK), Digest::of(b"{}"));
         let offset_ms = self.supers[usize::from(id)].clock_offset_ms + self.offset_ms(member);
         let age_us = self.age_us(member);
-        let is_fresh = age_us <= MAX_AGE_ROUNDS * self.interval_us;
+        let is_fresh = age_us <= self.max_age_us();
         let is_on_time = offset_ms.unsigned_abs() <= OFFSET_MS;
         let (passes, reason, value) =
             if is_wrong || fault == Some(ServiceFault::RepliesWrongly) || self.services.origin > 0 {
@@ -139,7 +147,7 @@ impl World {
             } else if !is_on_time || is_fresh && self.services.reports_offsets {
                 (is_on_time, OFFSET, offset_ms * 1_000)
             } else {
-                (is_fresh, AGE, age_us as i64)
+                (is_fresh, AGE, age_us.div_ceil(S) as i64)
             };
         self.count(if passes { "checks passed" } else { "checks failed" });
         let outcome = if passes { CheckOutcome::Passed } else { CheckOutcome::Failed };
@@ -162,11 +170,27 @@ impl World {
         self.property(member, 1).below(2 * HEALTHY_OFFSET_MS + 1) as i64 - HEALTHY_OFFSET_MS as i64
     }
 
+    const fn max_age_us(&self) -> Micros {
+        self.interval_us * if self.services.is_origin_cyclic { 2 * CYCLE_ROUNDS } else { MAX_AGE_ROUNDS }
+    }
+
+    /// The age of a copy of a cyclic origin. Each mirror has its own delay, which is less than half a cycle.
+    fn cyclic_age_us(&self, member: usize) -> Micros {
+        let (cycle_us, stop) = (CYCLE_ROUNDS * self.interval_us, &self.services.origin_stop);
+        let delay_us = self.property(member, 2).between(cycle_us / 12, cycle_us * 5 / 12);
+        let last_update_us = |before_us: Micros| before_us - before_us % cycle_us;
+        let due_us = last_update_us(self.now_us.saturating_sub(delay_us));
+        self.now_us - if stop.contains(&due_us) { last_update_us(stop.start) } else { due_us }
+    }
+
     /// The age of a service's copy. With even seeds, each service copies at another moment of the same period. With odd
     /// seeds, all copy together, as from an origin that publishes rarely.
     fn age_us(&self, member: usize) -> Micros {
         if let Some((since_us, ServiceFault::IsStale)) = self.services.fault_of(member) {
-            return MAX_AGE_ROUNDS * self.interval_us + 1 + self.now_us - since_us;
+            return self.max_age_us() + 1 + self.now_us - since_us;
+        }
+        if self.services.is_origin_cyclic {
+            return self.cyclic_age_us(member);
         }
         let (period_us, stop) = (COPY_ROUNDS * self.interval_us, &self.services.origin_stop);
         let is_staggered = self.seed.is_multiple_of(2);

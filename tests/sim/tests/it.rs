@@ -114,6 +114,38 @@ fn a_slow_uplink_and_a_skewed_clock_cause_no_strike() {
 }
 
 #[test]
+fn a_late_mirror_is_told_from_a_stopped_origin_with_cycles_and_rounds_of_15_minutes() {
+    let options = Options { has_long_rounds: true, listed: 3, ..small(Script::CyclicOrigin, 2, 1) };
+    let counts = check(options).counts;
+    for counter in ["broken alone and struck", "behind a stopped origin and in the pool"] {
+        assert!(counts.contains_key(counter), "{counter}: {counts:#?}");
+    }
+    let violation = run_seed(0, Options { bug: PlantedBug::LevelSeven, ..options }).violation.unwrap_or_default();
+    assert!(violation.contains("failed alone"), "{violation}");
+}
+
+#[test]
+fn a_lossy_link_causes_no_ban() {
+    let counts = check(Options { listed: 3, ..small(Script::LossyLink, 5, 1) }).counts;
+    assert!(counts.get("checks timed out") > Some(&3), "{counts:#?}");
+}
+
+#[test]
+fn a_lost_address_family_causes_no_strike() {
+    let options = Options { listed: 3, ..small(Script::LostFamily, 5, 1) };
+    check(options);
+    let violation = run_seed(0, Options { bug: PlantedBug::LevelSeven, ..options }).violation.unwrap_or_default();
+    assert!(violation.contains("was up, and is down"), "{violation}");
+}
+
+#[test]
+fn a_lost_route_needs_three_supers() {
+    check(Options { listed: 3, ..small(Script::LostRoute, 4, 3) });
+    let violation = run_seed(0, small(Script::LostRoute, 4, 1)).violation.unwrap_or_default();
+    assert!(violation.contains("was up, and is down"), "{violation}");
+}
+
+#[test]
 fn every_excuse_has_a_scenario_that_needs_it() {
     let failovers = Options { scenario: Scenario::Failovers, length_us: 40 * S, ..Options::default() };
     for kind in ExcuseKind::ALL {

@@ -1,14 +1,17 @@
 //! Short runs of a small cluster with enforced checks. Each has a fixed order of faults, so that every seed reaches the
 //! case that it is about. The seed draws their times and the nodes that they hit.
+//!
+//! Times are written for rounds of one second, and stretched for longer ones.
 
 use std::collections::BTreeSet;
 
 use super::{Fault, FaultKind};
+use crate::link::LinkFault;
 use crate::raft::Id;
 use crate::random::Draw as _;
-use crate::services::ServiceFault;
+use crate::services::{CYCLE_ROUNDS, ServiceFault};
 use crate::world::{Event, World};
-use crate::{MS, Micros, S};
+use crate::{MS, Micros, Options, S};
 
 pub(super) const SUPERS: u8 = 3;
 pub(super) const FOLLOWERS: usize = 8;
@@ -44,9 +47,28 @@ pub enum Script {
     CutSuper,
     /// A quarter of a new list is dead. Another listed service breaks, and a third row is dropped and returns.
     NewList,
+    /// The origin publishes in cycles. One mirror misses its updates, and later the origin skips two.
+    CyclicOrigin,
+    /// A super's link loses 30 % of its packets.
+    LossyLink,
+    /// A super loses IPv6, which is the only address family of two in five members.
+    LostFamily,
+    /// A super loses its route to a quarter of the members. With a single super this run fails, because they look dead.
+    LostRoute,
 }
 
 impl Script {
+    pub(super) fn interval_us(self, options: Options) -> Micros {
+        if options.has_long_rounds {
+            900 * S
+        } else if self == Self::LossyLink {
+            // Shorter rounds leave no time for retransmissions.
+            10 * S
+        } else {
+            S
+        }
+    }
+
     /// Time when its last fault has ended.
     pub(super) const fn end_us(self) -> Micros {
         match self {
@@ -54,15 +76,15 @@ impl Script {
             Self::TwoFamilies => 45 * S,
             Self::LoneFault | Self::ShortOutages | Self::SlowUplink | Self::SkewedClock => 40 * S,
             Self::Goodbyes | Self::CutSuper => 56 * S,
+            Self::LossyLink | Self::LostFamily | Self::LostRoute => 40 * S,
+            Self::CyclicOrigin => 5 * CYCLE_ROUNDS * S,
         }
     }
 }
 
 impl World {
     pub(super) fn schedule_script(&mut self, script: Script) {
-        use FaultKind::{
-            BrokenOrigin, BrokenService, DroppedPackets, Kill, NoRoute, Pause, Restart, Stop, StoppedOrigin,
-        };
+        use FaultKind::{BrokenOrigin, BrokenService, Kill, Link, NoRoute, Pause, Restart, Stop, StoppedOrigin};
         let (supers, followers) = (self.plan.supers, self.plan.followers);
         let start_us = FIRST_FAULT_US + self.random.below(S);
         let (plan, members) = (&self.plan, self.member_count());
@@ -145,17 +167,29 @@ impl World {
                     Fault { member: (followers + 1).min(members - 1), ..dropped },
                 ));
             }
+            Script::CyclicOrigin => {
+                self.services.is_origin_cyclic = true;
+                // A mirror that has stopped reaches the limit when the origin publishes, and the others are oldest.
+                let (cycle_us, service_fault) = (CYCLE_ROUNDS * S, Some(ServiceFault::IsStale));
+                faults.push((cycle_us - start_us, Fault { service_fault, ..fault(BrokenService, 0, cycle_us) }));
+                faults.push((3 * cycle_us - S - start_us, fault(StoppedOrigin, 0, 2 * cycle_us)));
+            }
+            Script::LossyLink => faults.push((0, fault(Link(LinkFault::Lossy), 0, 25 * S))),
+            Script::LostFamily => faults.push((0, fault(Link(LinkFault::LostFamily), 0, 20 * S))),
+            Script::LostRoute => faults.push((0, fault(Link(LinkFault::LostRoute), 0, 20 * S))),
             Script::CutSuper => {
                 for nth in 0..4 {
                     let at_us = Micros::from(nth) * 10 * S + random.below(S);
                     faults.push((at_us, Fault { flag: true, ..fault(FaultKind::Unresponsive, nth, 1_200 * MS) }));
                     let cut_us = at_us + random.between(1_500 * MS, 2_500 * MS);
-                    faults.extend((0..supers).map(|id| (cut_us, fault(DroppedPackets, id, 1_500 * MS))));
+                    faults.extend((0..supers).map(|id| (cut_us, fault(Link(LinkFault::Cut), id, 1_500 * MS))));
                 }
             }
         }
-        for (after_us, fault) in faults {
-            self.schedule(start_us + after_us, Event::Begin(Box::new(fault)));
+        let stretch = self.interval_us / S;
+        for (after_us, mut fault) in faults {
+            fault.length_us *= stretch;
+            self.schedule((start_us + after_us) * stretch, Event::Begin(Box::new(fault)));
         }
     }
 }

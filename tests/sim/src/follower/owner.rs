@@ -45,7 +45,8 @@ impl World {
         self.store_first_token(at);
         self.start_follower(at);
         self.unmark_faulty(at);
-        self.followers[at].owner.next_claim_us = self.now_us + 20 * S + self.random.below(40 * S);
+        self.followers[at].owner.next_claim_us =
+            self.now_us + self.plan.slowdown() * (20 * S + self.random.below(40 * S));
         self.schedule(self.followers[at].owner.next_claim_us, Event::Claim { at });
     }
 
@@ -190,7 +191,7 @@ impl World {
     }
 
     pub(super) fn handle_claim_answer(&mut self, at: usize, sequence: u64, answer: &Result<Reply, Rejection>) {
-        let next_us = self.now_us + 20 * S + self.random.below(40 * S);
+        let next_us = self.now_us + self.plan.slowdown() * (20 * S + self.random.below(40 * S));
         let owner = &mut self.followers[at].owner;
         let Some(claim) = owner.pending_claim.take_if(|claim| claim.sequence == sequence) else { return };
         owner.next_claim_us = next_us;

@@ -55,7 +55,9 @@ impl World {
                 .is_some_and(|(since_us, fault)| since_us < opened_us && fault.shows_in(round));
             let lacks_pass = self.options.scenario.has_services()
                 && !exchanges.iter().any(|exchange| exchange.member == at && exchange.has_passed());
-            let is_healthy = self.is_healthy(at, opened_us) && !self.options.scenario.has_bad_paths();
+            let is_healthy = self.is_healthy(at, opened_us)
+                && !self.has_only_a_lossy_link()
+                && !self.options.scenario.has_bad_paths();
             // A member whose row was dropped during this round has still served in it.
             let belongs = !self.is_dropped(at) || condition == Condition::Up;
 

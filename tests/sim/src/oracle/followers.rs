@@ -26,6 +26,11 @@ impl World {
         since_us.is_some_and(|since_us| since_us + FOLLOWER_RECOVERY * self.interval_us < at_us)
     }
 
+    /// Whether the run's only super loses packets. It cannot notice every loss, so it may strike, but must not ban.
+    pub(super) fn has_only_a_lossy_link(&self) -> bool {
+        self.options.scenario == Scenario::Scripted(Script::LossyLink) && self.plan.supers == 1
+    }
+
     /// Whether a member's follower had been dead for a whole interval at this time.
     pub(super) fn is_dead(&self, at: usize, at_us: Micros) -> bool {
         let dead_us = self.followers.get(at).and_then(|follower| follower.dead_since_us);

@@ -1,20 +1,20 @@
 //! The promises to the pool's consumers, judged by the exchanges that really took place:
 //!
 //! - An endpoint is in the pool as current only if it has passed lately and since the last outage of the supers, and not
-//!   after a round in which it only failed.
+//!   after a round in which it only failed. A failure that the super's test of its link doubts is no failure here.
 //! - A service that does not reply never stays while another one replies.
 //! - While the origin is stopped, the mirrors that kept up stay in the pool.
 //! - A member that works is in the pool as current. It has to wait only after failures that the others did not share.
 //! - A name is in the pool with the address at which it passed, and a dropped row is not in the pool.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use kernel::checks::report::CheckReport;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Host;
 use kernel::round::{OpenRound, Presence};
 use kernel::{Digest, FeatureLevel, RoundId, RoundRecord, Settle};
 
-use crate::list::address_of;
 use crate::raft::Id;
 use crate::world::World;
 use crate::{MS, Micros};
@@ -114,8 +114,16 @@ fn is_shared(failed: &Exchange, exchanges: &[Exchange]) -> bool {
 
 impl World {
     /// Checks the pool after a settlement, whose round opened at `opened_us`.
-    pub(super) fn check_pool(&mut self, round: &RoundRecord, exchanges: &[Exchange], opened_us: Micros) {
+    pub(super) fn check_pool(
+        &mut self,
+        round: &RoundRecord,
+        checks: &CheckReport,
+        exchanges: &[Exchange],
+        opened_us: Micros,
+    ) {
         let is_trusted = !round.guard_result.is_suspect();
+        let doubted: BTreeSet<_> =
+            (0..round.members.len()).filter(|at| checks.is_doubted(*at)).map(|at| round.members[at]).collect();
         let round = round.round;
         let state = &self.oracle.state;
         let is_old = state.old_pool().is_some();
@@ -140,7 +148,8 @@ impl World {
             let Some(member) = self.oracle.state.members.get(&self.node_of(at)) else { continue };
             let (presence, is_paid) = (member.hot.presence, member.hot.standing.is_paid());
             let own = || exchanges.iter().filter(|exchange| exchange.member == at);
-            let failures = || own().filter(|exchange| exchange.has_failed());
+            let is_doubted = doubted.contains(&member.profile.number);
+            let failures = || own().filter(|exchange| exchange.has_failed() && !is_doubted);
             let has_passed = own().any(Exchange::has_passed);
             let has_failed = !has_passed && failures().next().is_some();
             let must_leave = !has_passed && failures().any(|exchange| !exchange.was_paused);
@@ -225,7 +234,7 @@ impl World {
                 "without a recent pass"
             } else if self.is_dropped(at) {
                 "although its row was dropped"
-            } else if self.is_row(at) && entry.address != Some(address_of(at).into()) {
+            } else if self.is_row(at) && entry.address != Some(self.address_of(at).into()) {
                 "without the address at which it passed"
             } else {
                 return None;

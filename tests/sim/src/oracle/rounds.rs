@@ -181,7 +181,7 @@ impl World {
         if let Some(checks) = &settle.report.checks {
             *self.counts.entry("failures excused").or_default() += checks.excused.count() as u64;
             self.check_broken_services(record, &exchanges, opened_us);
-            self.check_pool(record, &exchanges, opened_us);
+            self.check_pool(record, checks, &exchanges, opened_us);
         }
     }
 
@@ -210,7 +210,7 @@ impl World {
         let MemberInRound { node, presence, trusted, .. } = *row;
         let round = record.round;
         let hot = &self.oracle.state.members[&node].hot;
-        let (standing, strikes, earned) = (hot.standing, hot.strikes, hot.earned);
+        let (standing, strikes, earned, serves_ban) = (hot.standing, hot.strikes, hot.earned, hot.serves_ban);
         let hot_debug = (hot.last_pinged_by, hot.absence);
         let at = self.oracle.members[&node];
         if let Some(excuse) = hot.last_seen.and_then(|seen| seen.facts.excuse) {
@@ -240,12 +240,9 @@ impl World {
             ));
         }
         let is_untouched = (standing, strikes) == (row.standing, row.strikes);
-        // An answer is the only evidence that a suspect round leaves, and it can only end a suspension.
-        let ends_suspension = presence == Presence::Up
-            && row.standing == Standing::Suspended
-            && standing.is_paid()
-            && strikes <= row.strikes;
-        if !trusted && !is_untouched && !ends_suspension {
+        // An answer is the only evidence that a suspect round leaves, and it can only help the member.
+        let is_relief = presence == Presence::Up && standing.is_paid() && strikes <= row.strikes;
+        if !trusted && !is_untouched && !is_relief {
             let before = (row.standing, row.strikes);
             self.oracle.report_violation(format!(
                 "{name} is {:?} after the suspect round {round}, and was {before:?} before it",
@@ -271,6 +268,11 @@ impl World {
         }
         if self.is_healthy(at, opened_us) {
             match presence {
+                Presence::Down
+                    if trusted && self.has_only_a_lossy_link() && standing != Standing::Banned && !serves_ban =>
+                {
+                    self.count_false_decisions(row, standing);
+                }
                 Presence::Down if trusted => {
                     let violation = format!(
                         "{name} was up, and is down in round {round}: {:?}, {hot_debug:?}",

@@ -63,6 +63,8 @@ pub struct Raft {
     progress: BTreeMap<Id, Progress>,
     election_us: Micros,
     heartbeat_us: Micros,
+    /// Multiplies the time between heartbeats, and the time for which a replica waits for the next one.
+    slowdown: u64,
     last_contact_us: Option<Micros>,
     /// A deliberate bug: the leader alone is a majority.
     pub no_quorum: bool,
@@ -74,7 +76,7 @@ pub struct Raft {
 
 impl Raft {
     /// Starts a process with the contents of its disk.
-    pub fn start(id: Id, disk: (u64, Option<Id>, Log), now_us: Micros, random: &mut Random) -> Self {
+    pub fn start(id: Id, disk: (u64, Option<Id>, Log), slowdown: u64, now_us: Micros, random: &mut Random) -> Self {
         let (term, voted, log) = disk;
         Self {
             id,
@@ -87,8 +89,9 @@ impl Raft {
             log,
             votes: BTreeSet::new(),
             progress: BTreeMap::new(),
-            election_us: now_us + random.between(ELECTION_US, 2 * ELECTION_US),
+            election_us: now_us + slowdown * random.between(ELECTION_US, 2 * ELECTION_US),
             heartbeat_us: Micros::MAX,
+            slowdown,
             last_contact_us: None,
             no_quorum: false,
             violation: None,
@@ -113,7 +116,7 @@ impl Raft {
     pub fn tick(&mut self, now_us: Micros, random: &mut Random) -> bool {
         if self.role == Role::Leader {
             if now_us >= self.heartbeat_us {
-                self.heartbeat_us = now_us + HEARTBEAT_US;
+                self.heartbeat_us = now_us + self.slowdown * HEARTBEAT_US;
                 self.replicate(now_us, true);
             }
             return false;
@@ -121,7 +124,7 @@ impl Raft {
         if now_us < self.election_us {
             return false;
         }
-        self.election_us = now_us + random.between(ELECTION_US, 2 * ELECTION_US);
+        self.election_us = now_us + self.slowdown * random.between(ELECTION_US, 2 * ELECTION_US);
         if !self.config.1.votes(self.id) {
             return false;
         }
@@ -143,7 +146,7 @@ impl Raft {
         }
         self.role = Role::Leader;
         self.leader = Some(self.id);
-        self.heartbeat_us = now_us + HEARTBEAT_US;
+        self.heartbeat_us = now_us + self.slowdown * HEARTBEAT_US;
         self.progress.clear();
         self.replicate(now_us, true);
         true
@@ -185,7 +188,7 @@ impl Raft {
             Message::Vote { term, .. } => {
                 // Ignore vote requests while there is a leader, so that a disconnected or removed replica cannot depose
                 // it.
-                if self.last_contact_us.is_some_and(|contact_us| now_us < contact_us + ELECTION_US)
+                if self.last_contact_us.is_some_and(|contact_us| now_us < contact_us + self.slowdown * ELECTION_US)
                     || self.role == Role::Leader
                 {
                     return false;
@@ -228,7 +231,7 @@ impl Raft {
     fn step_down(&mut self, now_us: Micros, random: &mut Random) {
         self.role = Role::Replica;
         self.leader = None;
-        self.election_us = now_us + random.between(ELECTION_US, 2 * ELECTION_US);
+        self.election_us = now_us + self.slowdown * random.between(ELECTION_US, 2 * ELECTION_US);
         self.heartbeat_us = Micros::MAX;
     }
 
@@ -237,7 +240,7 @@ impl Raft {
         let granted = term == self.term && self.voted_for.is_none_or(|id| id == from) && (last.1, last.0) >= ours;
         if granted {
             self.voted_for = Some(from);
-            self.election_us = now_us + random.between(ELECTION_US, 2 * ELECTION_US);
+            self.election_us = now_us + self.slowdown * random.between(ELECTION_US, 2 * ELECTION_US);
         }
         self.out.push((from, Message::Voted { term: self.term, granted }));
     }

@@ -138,6 +138,7 @@ impl World {
             | Command::Transfer(_)
             | Command::Evidence(_)
             | Command::ValidatorConnected(_)
+            | Command::SpotChecks(_)
             | Command::PolicyReadiness(_)
             | Command::RaiseLevel(_)
             | Command::AdjustTime(_)

@@ -23,7 +23,11 @@ impl World {
         let now_ms = START_MS.saturating_add_signed(self.plan.first_offset_ms);
         let cluster = ClusterId { id: CLUSTER.into(), ..testing::cluster_id() };
         let creation = testing::creation(supers[0].node, self.plan.settings.clone(), now_ms);
-        let level = if self.options.bug == PlantedBug::LevelFive { FeatureLevel::FIVE } else { FeatureLevel::NEWEST };
+        let level = match self.options.bug {
+            PlantedBug::LevelFive => FeatureLevel::FIVE,
+            PlantedBug::LevelSeven => FeatureLevel::SEVEN,
+            _ => FeatureLevel::NEWEST,
+        };
         let mut commands = vec![
             testing::create(CreateCluster { cluster, founder: supers[0].clone(), ..creation }),
             testing::update_supers(0, supers, now_ms),

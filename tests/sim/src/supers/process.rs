@@ -95,7 +95,7 @@ impl World {
         let bug = self.options.bug;
         let (raft, applied, state, config) = match disk {
             DiskContents::Model(disk) => {
-                let mut raft = Raft::start(id, *disk, now_us, &mut self.random);
+                let mut raft = Raft::start(id, *disk, self.plan.slowdown(), now_us, &mut self.random);
                 raft.no_quorum = bug == crate::PlantedBug::NoQuorum;
                 let snapshot = raft.log.snapshot.clone();
                 let (state, config) = (snapshot.state.clone(), snapshot.config.clone());

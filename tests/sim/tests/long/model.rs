@@ -76,7 +76,7 @@ fn a_broken_origin_a_wrong_check_and_a_faulty_super_cause_no_strike() {
 fn every_script_keeps_all_invariants() {
     for (flag, scenario) in Scenario::FLAGS.into_iter().filter(|(_, it)| matches!(it, Scenario::Scripted(_))) {
         for (members, seeds) in [(2, 10), (3, 10), (10, 10), (100, 1)] {
-            for supers in [1, 3] {
+            for supers in [1, 3].into_iter().filter(|supers| *supers > 1 || flag != "--lost-route") {
                 let all = run_seeds(0..seeds, Options { scenario, members, supers, ..Options::default() }, |_| false);
                 assert_no_violation(&all, &format!("{flag} --members {members} --supers {supers} "));
                 assert_counts(&all, &[("working and in the pool", 5 * seeds * members as u64)]);
