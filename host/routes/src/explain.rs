@@ -104,6 +104,8 @@ struct Background {
     standing: Standing,
     /// Whether that standing is a suspension in place of a ban.
     serves_ban: bool,
+    /// Whether the member has the weight 0.
+    is_drained: bool,
     /// The member's bits of [`fact`] in the explained round.
     facts: u16,
     /// The result of each super's ping in that round.
@@ -181,7 +183,10 @@ pub fn explain(
     } else {
         read_latest(cluster, store, &member, latest, settled)?
     };
-    let latest_checks = member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?;
+    let latest_checks = match cluster.read_state(|state| MemberChecks::of_spot_check(&node, state)) {
+        Some(spot) => Some(spot),
+        None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
+    };
     // A member that has left the queue is not checked any more.
     let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
     let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
@@ -189,6 +194,7 @@ pub fn explain(
     let background = cluster.read_state(|state| Background {
         exceptions: stored.exceptions.clone(),
         standing: member.hot.standing,
+        is_drained: member.is_drained(),
         serves_ban: member.hot.serves_ban,
         facts: stored.grounds.as_ref().map_or(0, |grounds| grounds.facts),
         pings: stored.grounds.iter().flat_map(|grounds| &grounds.sightings).map(|one| one.result).collect(),
@@ -429,7 +435,7 @@ fn situation_of(
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),
         excuse: latest.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
-        last_served_ms: state.last_served_ms(member),
+        last_served_ms: state.last_served_ms(member).max(state.spot_pass_ms(member)),
         standing: hot.standing.name().into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),

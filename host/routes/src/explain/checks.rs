@@ -19,6 +19,11 @@ pub(super) fn has_answered(seen: &SeenView, background: &Background) -> bool {
     seen.checks.is_some() && background.pings.contains(&PingResult::Answered)
 }
 
+/// The time of the member's latest check if that is a spot check, ms since 1970.
+pub(super) fn spot_ms(now: &Situation) -> Option<u64> {
+    now.checks.as_ref()?.spot_ms
+}
+
 /// The checks of the explained round.
 pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(checks) = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()) else { return Vec::new() };
@@ -39,7 +44,7 @@ fn is_spared_by_earlier_rules(explanation: &Explanation, background: &Background
 }
 
 /// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
-pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> {
+pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<String> {
     let now = &explanation.now;
     let endpoint = now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}."));
     let Some(in_pool) = now.in_pool else { return Vec::from_iter(endpoint) };
@@ -49,7 +54,7 @@ pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> 
     if now.list.is_none() && is_enforced(now.checks.as_ref(), false) && outcome == Some(Failed) {
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
-    text.push(if in_pool { place_in_pool(now) } else { why_not_in_pool(now, standing) }.into());
+    text.push(if in_pool { place_in_pool(now) } else { why_not_in_pool(now, background) }.into());
     text.extend(now.pool_return_round.map(|round| {
         format!("It has failed several times lately, so it returns only if it keeps passing until round {round}.")
     }));
@@ -60,7 +65,10 @@ pub(super) fn now(explanation: &Explanation, standing: Standing) -> Vec<String> 
         // The first line has the reason of enforced checks.
         Unknown => !checks.is_enforced(now.list.is_some()) || checks.supers.len() > 1,
     };
-    if let Some(checks) = now.checks.as_ref().filter(is_news) {
+    if let Some(checks) = now.checks.as_ref().filter(|checks| checks.spot_ms.is_some()) {
+        text.extend(checks.supers.iter().map(|check| format!("Outside of the rounds, {}", sentence(check))));
+        text.push("Such a spot check changes neither pay nor strikes.".into());
+    } else if let Some(checks) = now.checks.as_ref().filter(is_news) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
     text
@@ -76,7 +84,11 @@ fn place_in_pool(now: &Situation) -> &'static str {
     }
 }
 
-fn why_not_in_pool(now: &Situation, standing: Standing) -> &'static str {
+fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
+    if background.is_drained {
+        return "Its service is not in the pool, because its label `weight` is 0.";
+    }
+    let standing = background.standing;
     let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out && !listed::is_left_out(now));
     let Some(checks) = checks else { return "Its service is not in the pool." };
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);

@@ -65,7 +65,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     if now.suspect_rounds > 1 || !background.latest.has_excuse(ExcuseKind::SuspectRound) {
         text.extend(suspect_rounds(now.suspect_rounds));
     }
-    text.extend(checks::now(explanation, background.standing).into_iter().map(Sentence::from));
+    text.extend(checks::now(explanation, background).into_iter().map(Sentence::from));
     // An early warning names the same times as the thresholds.
     let has_times =
         now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());

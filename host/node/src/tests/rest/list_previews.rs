@@ -126,6 +126,7 @@ async fn a_row_with_weight_0_gets_a_warning_and_leaves_old_files() {
     let synced = rig.operate("PUT", "/v1/lists/mirrors", &body).await.ok();
     assert_eq!(synced["warnings"], json!(["1 row has the weight 0. Such a node is checked, but gets no traffic."]));
     assert_eq!(rig.read("/v1/pool?list=mirrors").await["candidates"], json!([]));
+    assert!(rig.read("/v1/nodes/a.example/explain").await["text"].to_string().contains("its label `weight` is 0"));
 }
 
 #[tokio::test]
