@@ -57,8 +57,8 @@ pub use approvals::{
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
-    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, EndpointOrigin, HealthView, MemberChecks, OldPoolView,
-    OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView, RoundChecks, ServiceView,
+    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, EndpointOrigin, HealthView, MemberChecks, NodeChecked,
+    OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView, RoundChecks, ServiceView,
 };
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{

@@ -2,6 +2,7 @@
 
 pub(crate) mod badge;
 pub(crate) mod bans;
+pub(crate) mod check;
 pub(crate) mod class;
 pub(crate) mod endpoints;
 pub mod labels;

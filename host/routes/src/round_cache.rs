@@ -1,30 +1,34 @@
-//! Answers that every visitor reads, and that change only with a settlement.
+//! Answers that every visitor reads, and that change only with a settlement or a spot check.
 
 use api::problem::Problem;
-use kernel::RoundId;
+use kernel::{LogIndex, RoundId};
 use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::App;
 use crate::response::{Freshness, ReadResponse, Rendered};
 
-/// One answer, as of a settled round.
+/// The last settled round, and the log index of the last spot checks.
+type Version = (RoundId, Option<LogIndex>);
+
+/// One answer, with the version that it shows.
 #[derive(Debug, Default)]
-pub struct RoundCache(Mutex<Option<(RoundId, Rendered)>>);
+pub struct RoundCache(Mutex<Option<(Version, Rendered)>>);
 
 impl RoundCache {
-    /// Awaits `read` only if no request has done so since the last settlement. Other requests wait for that result.
+    /// Awaits `read` only if no request has done so for this version. Other requests wait for that result.
     pub(crate) async fn get<T: Serialize>(
         &self,
         app: &App,
         freshness: Freshness,
         read: impl Future<Output = Result<ReadResponse<T>, Problem>>,
     ) -> Result<ReadResponse<Rendered>, Problem> {
-        let (settled, applied) = app.peek(|state| (state.meta.settled, state.meta.applied)).await?;
+        let (version, applied) =
+            app.peek(|state| ((state.meta.settled, state.meta.spot_checked), state.meta.applied)).await?;
         let mut cached = self.0.lock().await;
         let body = match &*cached {
-            Some((round, body)) if *round >= settled => body.clone(),
-            Some(_) | None => cached.insert((settled, Rendered::json(&read.await?.body))).1.clone(),
+            Some((stored, body)) if *stored >= version => body.clone(),
+            Some(_) | None => cached.insert((version, Rendered::json(&read.await?.body))).1.clone(),
         };
         Ok(ReadResponse { freshness, applied, body })
     }

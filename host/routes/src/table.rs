@@ -22,6 +22,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Read: outages::page_outages),
     || routes!(Read: cluster::page::uptimes::page_uptimes),
     || routes!(Own: outages::outages),
+    || routes!(Operator: nodes::check::check_node),
     || routes!(Operator: nodes::class::class),
     || routes!(Operator: nodes::labels::set_labels),
     || routes!(Read: nodes::lists::lists),

@@ -40,6 +40,7 @@ mod pending;
 mod read;
 mod records;
 mod replay;
+mod round_keys;
 mod rows;
 mod shrink;
 mod since;

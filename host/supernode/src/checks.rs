@@ -1,7 +1,8 @@
 //! A super's checks of the members' services. The rules are in [`kernel::checks`].
 //!
 //! The main loop starts the checks of a round with its walk, and adds their results to its partial report. The `engine`
-//! carries them out on its own threads. A member or an admin can ask for a [`trial`]. [`health`] has the alerts.
+//! carries them out on its own threads. A member or an admin can ask for a [`trial`], which changes nothing.
+//! A [`spot`] check changes the pool between rounds. [`health`] has the alerts.
 //!
 //! Invariant: nothing here makes the main loop wait for a service or for a component.
 
@@ -9,7 +10,9 @@ mod driver;
 mod engine;
 pub mod health;
 pub mod metrics;
+mod rate_limit;
 pub(crate) mod secret;
+pub mod spot;
 pub mod trial;
 
 use std::net::IpAddr;
@@ -28,11 +31,13 @@ use kernel::policies::decide::Policy;
 use kernel::round::OpenRound;
 use kernel::{Digest, NodeId, Seat, State};
 use parking_lot::Mutex;
+use store::{Store, StoreError};
 use tokio::sync::Notify;
 use wire::message::{CheckLine, OwnChecks};
 
 pub use engine::{Engine, Job, RunningChecks};
 
+use self::rate_limit::RateLimit;
 use crate::connected_followers::ConnectedFollowers;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
@@ -51,6 +56,7 @@ struct Inner {
     filter: Mutex<Filter>,
     latest: Mutex<Option<Arc<CheckedRound>>>,
     ended: Arc<Notify>,
+    spot_limit: Mutex<RateLimit>,
     /// The code that a test runs in place of a component.
     #[cfg(feature = "testing")]
     stand_in: Mutex<Option<(Digest, Arc<dyn Policy>)>>,
@@ -74,6 +80,7 @@ impl Checker {
             filter: Mutex::default(),
             latest: Mutex::default(),
             ended: Arc::default(),
+            spot_limit: Mutex::new(RateLimit::new(Instant::now())),
             #[cfg(feature = "testing")]
             stand_in: Mutex::default(),
         };
@@ -95,13 +102,32 @@ impl Checker {
         self.inner.parts.engine.reload_authorities();
     }
 
-    /// The checks of the last settled round; `None` while checks are off, and from a start until the next settlement.
+    /// The checks of the last settled round; `None` if it had none, and while checks are off.
     pub fn latest(&self) -> Option<Arc<CheckedRound>> {
         self.inner.latest.lock().clone()
     }
 
     pub fn set_latest(&self, checked: Option<Arc<CheckedRound>>) {
         *self.inner.latest.lock() = checked;
+    }
+
+    /// Reads the checks of the last settled round from history, so that a restart hides no result. Blocks the thread.
+    pub(crate) fn load_latest(&self, store: &Store) -> Result<(), StoreError> {
+        let group = &self.inner.parts.group;
+        let (round, mode) = group.read(|state| (state.meta.settled, state.check_mode()));
+        if mode == CheckMode::Off {
+            return Ok(());
+        }
+        let Some((record, settle)) = store.round(round)?.zip(store.settlement(round)?) else { return Ok(()) };
+        let known =
+            group.read(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
+        let Some((mut queue, checks)) = store.round_keys(&record, known)?.zip(settle.report.checks) else {
+            return Ok(());
+        };
+        queue.sort_unstable();
+        let is_suspect = record.guard_result.is_suspect();
+        self.set_latest(Some(Arc::new(CheckedRound { round, queue: queue.into(), is_suspect, checks: *checks })));
+        Ok(())
     }
 
     /// Is notified whenever the checks of a round have all their results.
@@ -120,14 +146,18 @@ impl Checker {
         connections: usize,
     ) -> Option<RunningChecks> {
         let parts = &self.inner.parts;
-        let (plan, targets, component) = parts.group.read(|state| {
-            let plan = state.check_plan(open.round)?;
-            let component = self.component(state, &plan.policy);
-            Some((plan, Targets::of(state, queue), component))
-        })?;
+        let (plan, targets) =
+            parts.group.read(|state| Some((state.check_plan(open.round)?, Targets::of(state, queue))))?;
+        let walk = CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero));
+        Some(parts.engine.start(self.job(walk, zero, connections)))
+    }
+
+    fn job(&self, walk: CheckWalk, zero: Instant, connections: usize) -> Job {
+        let parts = &self.inner.parts;
+        let component = parts.group.read(|state| self.component(state, &walk.plan().policy));
         let (group, reader) = (parts.group.clone(), parts.group.clone());
-        Some(parts.engine.start(Job {
-            walk: CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero)),
+        Job {
+            walk,
             zero,
             component,
             streams: parts.streams.clone(),
@@ -136,7 +166,7 @@ impl Checker {
             is_clock_off: Arc::new(move || group.stamp().off_ms.is_some()),
             clock_offsets_ms: Arc::new(move || reader.read(State::check_offsets_ms)),
             ended: self.ended(),
-        }))
+        }
     }
 
     /// Simulates a defect of a component that its admission did not find.

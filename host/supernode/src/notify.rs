@@ -89,7 +89,7 @@ fn about_event(members: &mut ReportedMembers, event: &Event, group: &Group, chec
     group.read(|state| {
         // Each settlement can move thousands of members, so this reads no history.
         members.after_event(event, state, |node: &NodeId| {
-            let checks = checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
+            let checks = MemberChecks::latest(node, checked.as_deref(), state);
             Cause::of_member(node, state.members.get(node)?, checks.as_ref(), state)
         })
     })

@@ -46,5 +46,6 @@ mod rejections;
 mod rules;
 mod service_tls;
 mod settings;
+mod spot_checks;
 mod super_faults;
 mod swaps;

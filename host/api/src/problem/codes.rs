@@ -278,6 +278,11 @@ codes! {
     EndpointTaken "endpoint_taken" 409 "another node has that endpoint",
         "an operator approved the same host, port and path for another node",
         "withdraw that approval first: `pingward nodes set NODE --endpoint none`";
+    CannotCheck "cannot_check" 409 "this super cannot check the node",
+        "no check is running, the node has no service, or its follower is not connected to this super",
+        "`pingward explain NODE` shows the node's situation";
+    TooManyChecks "too_many_checks" 429 "too many checks were requested",
+        "the limit of checks per minute, for this node or for all nodes, is reached", "retry in a minute";
     UnknownPolicy "unknown_policy" 404 "there is no such policy in the slot",
         "no policy with this digest is staged or in use", "`pingward policy list` shows the policies; stage this one again if it was removed";
     NothingToRollBack "nothing_to_roll_back" 409 "the slot has no previous policy",

@@ -9,12 +9,12 @@ use kernel::checks::pool::{OldCause, OldPool};
 use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Service;
-use kernel::{NodeId, RoundId, Seat, State};
+use kernel::{Digest, NodeId, RoundId, Seat, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::message::{CheckLine, OwnChecks};
 
-use super::{name_of, non_empty};
+use super::{StateView, name_of, non_empty};
 
 /// One super's check of a member's service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -81,11 +81,13 @@ impl From<&CheckLine> for CheckView {
     }
 }
 
-/// The checks of one member in a round.
+/// The checks of one member in a round, or its spot check.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberChecks {
-    /// The round.
+    /// The round. For a spot check, the last settled one.
     pub round: u64,
+    /// The time of a spot check, ms since 1970; null for the checks of a round. A spot check changes neither pay nor strikes.
+    pub spot_ms: Option<u64>,
     /// `enforce` if a failed check made the member down; `observe` if only policies could read the result.
     /// For a listed member, the check decides in both modes.
     pub mode: Cow<'static, str>,
@@ -114,6 +116,7 @@ impl MemberChecks {
         let supers = results.iter().map(|(seat, result)| CheckView::of(*seat, name(*seat), *result, reasons)).collect();
         Self {
             round: round.0,
+            spot_ms: None,
             mode: mode.name().into(),
             outcome: outcome.name().into(),
             excused: Some(is_excused),
@@ -121,17 +124,38 @@ impl MemberChecks {
         }
     }
 
-    /// A member's part of a round that was just settled; `None` if it was not in the queue.
-    pub fn latest(node: &NodeId, checked: &CheckedRound, state: &State) -> Option<Self> {
-        Some(Self::at(checked.round, &checked.checks, checked.queue.binary_search(node).ok()?, state))
+    /// A member's spot check, or else its part of the last settled round; `None` if it has neither.
+    pub fn latest(node: &NodeId, checked: Option<&CheckedRound>, state: &State) -> Option<Self> {
+        Self::of_spot_check(node, state).or_else(|| {
+            let checked = checked?;
+            Some(Self::at(checked.round, &checked.checks, checked.queue.binary_search(node).ok()?, state))
+        })
+    }
+
+    /// A member's spot check, unless a round has a later result.
+    pub fn of_spot_check(node: &NodeId, state: &State) -> Option<Self> {
+        let spot = state.latest_spot_check(state.members.get(node)?)?;
+        let round = (state.meta.settled, state.check_mode(), false);
+        let checks = Self::in_state(round, &[(spot.seat, spot.result)], Some(spot.policy), state);
+        Some(Self { spot_ms: Some(spot.time_ms.min(state.meta.stamp_ms)), ..checks })
     }
 
     /// The checks of the member at a position of a report. `state` must have the supers and the policies of that round.
     pub fn at(round: RoundId, checks: &CheckReport, at: usize, state: &State) -> Self {
-        let policy = checks.policy.and_then(|policy| state.policies.get(&policy));
+        let results: Vec<_> = checks.by_seat(at).collect();
+        Self::in_state((round, checks.mode, checks.excused.get(at)), &results, checks.policy, state)
+    }
+
+    fn in_state(
+        round: (RoundId, CheckMode, bool),
+        results: &[(Seat, CheckResult)],
+        policy: Option<Digest>,
+        state: &State,
+    ) -> Self {
+        let policy = policy.and_then(|policy| state.policies.get(&policy));
         let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
         let name = |seat| name_of(state, &state.meta.seats.iter().find(|row| row.seat == seat)?.holder.node);
-        Self::of((round, checks.mode, checks.excused.get(at)), &checks.by_seat(at).collect::<Vec<_>>(), name, reasons)
+        Self::of(round, results, name, reasons)
     }
 
     /// The checks that a follower received with its standing after `round`.
@@ -139,6 +163,7 @@ impl MemberChecks {
         let mode = if own.is_enforced { CheckMode::Enforce } else { CheckMode::Observe };
         Self {
             round: round.0,
+            spot_ms: None,
             mode: mode.name().into(),
             outcome: CheckOutcome::merge(own.lines.iter().map(|line| line.outcome)).name().into(),
             excused: None,
@@ -160,6 +185,26 @@ impl MemberChecks {
     pub fn unknown_reason(&self) -> Option<&str> {
         self.deciding().filter(|check| check.outcome == CheckOutcome::Unknown.name())?.text.as_deref()
     }
+}
+
+/// A spot check that an operator asked for, and the member's situation after it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeChecked {
+    /// Public key of the member.
+    pub node: String,
+    /// Its display name; null if it has none.
+    pub name: Option<String>,
+    /// The result.
+    pub check: CheckView,
+    /// Whether the cluster has stored the result. Otherwise the member's place in the pool is left to the rounds.
+    pub stored: bool,
+    /// Whether the member gets traffic.
+    pub in_pool: bool,
+    /// Its state, whose cause says why a member that passed gets no traffic.
+    #[serde(flatten)]
+    pub state: StateView,
+    /// The estimated earliest end of its ban or suspension, ms since 1970; null if it has neither.
+    pub excluded_until_ms: Option<u64>,
 }
 
 /// The checks of all members in a round.
@@ -188,7 +233,7 @@ pub struct ChecksStatus {
     pub mode: Cow<'static, str>,
     /// Name of the active check component; null if the slot `check` is empty, so that nobody is checked.
     pub policy_name: Option<String>,
-    /// The results of the last settled round; null if it had no checks, or if this super has just started.
+    /// The results of the last settled round; null if it had no checks.
     pub last: Option<RoundChecks>,
     /// Number of endpoints in the pool.
     pub pool: usize,
@@ -371,6 +416,11 @@ pub struct PoolEntryView {
     /// The IP address at which the service passed, without brackets; null if that is not known for a name.
     #[serde(default)]
     pub ip: Option<String>,
+    /// The IPv6 address at which its name passed too; absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv6: Option<String>,
+    /// The URL for clients; null if it would have a name that no super has resolved.
+    pub url: Option<String>,
     /// The port.
     pub port: u16,
     /// The prefix of HTTP paths, such as `/debian`; null if there is none.

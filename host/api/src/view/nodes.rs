@@ -243,7 +243,7 @@ impl NodeView {
             condition: Some(facts.condition.name().into()),
             observation: Some(facts.observation.name().into()),
             excuse: facts.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
-            last_served_ms: state.last_served_ms(member),
+            last_served_ms: state.last_served_ms(member).max(state.spot_pass_ms(member)),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),

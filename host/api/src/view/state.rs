@@ -170,8 +170,7 @@ impl StateView {
         let member = cluster.members.get(node)?;
         let state = NodeState::of(node, member, cluster);
         // This runs for every follower in every round, and only a cause needs the checks.
-        let checked = checked.filter(|_| state != NodeState::Up);
-        let checks = checked.and_then(|checked| MemberChecks::latest(node, checked, cluster));
+        let checks = if state == NodeState::Up { None } else { MemberChecks::latest(node, checked, cluster) };
         let subject = Subject { node, member, checks: checks.as_ref(), cluster };
         Some(StateReport {
             word: state.name().into(),
@@ -236,6 +235,9 @@ impl Subject<'_> {
         // While checks are only observed, a follower that fails them is up.
         if let Some(check) = checks.and_then(MemberChecks::failure) {
             return Cause::new(CauseKind::FailedCheck, Some(check)).text;
+        }
+        if member.is_drained() {
+            return "works, but has the weight 0".into();
         }
         if member.hot.queue_state == QueueState::Leaving {
             return Cause::new(CauseKind::Stopped, None).text;

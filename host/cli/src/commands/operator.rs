@@ -9,6 +9,7 @@ pub mod audit;
 pub mod backup;
 pub mod bans;
 mod change;
+mod check_node;
 pub mod cluster;
 pub mod compensate;
 mod confirm_restore;

@@ -34,7 +34,11 @@ pub(super) fn result_rows(checks: &MemberChecks, is_listed: bool) -> Rows {
         (true, false) => "enforced",
         (false, _) => "not enforced",
     };
-    let mut rows = vec![("checks", format!("{} in round {}, {effect}", checks.outcome, checks.round))];
+    let when = match checks.spot_ms {
+        Some(ms) => format!("in a spot check at {}", crate::text::time(ms)),
+        None => format!("in round {}, {effect}", checks.round),
+    };
+    let mut rows = vec![("checks", format!("{} {when}", checks.outcome))];
     rows.extend(checks.supers.iter().map(|check| ("", format!("{} {}", check.observer, check.summary()))));
     rows
 }
@@ -87,6 +91,7 @@ mod tests {
             node: NodeView { endpoint: Some("192.0.2.1:80/debian".into()), ..NodeView::default() },
             checks: Some(MemberChecks {
                 round: 7,
+                spot_ms: None,
                 mode: "enforce".into(),
                 outcome: "failed".into(),
                 excused: None,

@@ -6,6 +6,8 @@
 //!    member serves better.
 //! 3. A member without a result stays for [`PASS_ROUNDS`], and for as long as no other member works.
 //!
+//! Between rounds, a [spot check](super::spot) comes before these rules.
+//!
 //! The pool is [old](State::old_pool) while it has a member without a current pass.
 //!
 //! A round writes only the members whose place changes.
@@ -19,7 +21,9 @@ use super::CheckMode;
 use super::common_cause::Symptom;
 use super::damping::Damping;
 use super::finding::Finding;
+use super::result::CheckOutcome;
 use super::service::{Endpoint, Host};
+use super::spot::SpotCheck;
 use crate::members::{Absence, Member, QueueState};
 use crate::{Effects, FeatureLevel, Ip, NodeId, RoundId, RoundRecord, State};
 
@@ -147,7 +151,7 @@ impl Field {
 
 impl State {
     /// The members in the pool, in order of key. Left out are those that are suspended, leaving, or in maintenance now or in the
-    /// next round. Empty while checks are off.
+    /// next round, and those with the weight 0. Empty while checks are off.
     pub fn pool(&self) -> Vec<PoolEntry<'_>> {
         let mut entries = Vec::new();
         let mut addresses = BTreeSet::new();
@@ -160,7 +164,10 @@ impl State {
                 let is_old = self.is_old_in_pool(member);
                 let address = match endpoint.host {
                     Host::Ip(ip) => Some(ip),
-                    Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
+                    Host::Name(_) => {
+                        let resolved = member.profile.service.as_ref().and_then(|data| data.resolved);
+                        self.spot_pass(member).and_then(|spot| spot.address).or(resolved)
+                    }
                 };
                 entries.push(PoolEntry { node, member, endpoint, address, is_old });
             }
@@ -170,16 +177,24 @@ impl State {
 
     /// Whether a member gets traffic. If two such members have the same endpoint, [`Self::pool`] has only the first.
     pub fn is_in_pool(&self, member: &Member) -> bool {
-        let has_place = if self.has_level(FeatureLevel::SIX) {
-            member.keeps_place() && member.profile.place().is_some()
-        } else {
-            member.has_trusted_pass()
+        let has_place = match self.spot_check(member).map(SpotCheck::outcome) {
+            Some(CheckOutcome::Passed) => true,
+            Some(CheckOutcome::Failed) => false,
+            _ if !self.has_level(FeatureLevel::SIX) => member.has_trusted_pass(),
+            Some(CheckOutcome::Unknown) | None => member.keeps_place() && member.profile.place().is_some(),
         };
         has_place && self.check_mode() != CheckMode::Off && self.may_serve(member)
     }
 
+    fn spot_pass<'a>(&self, member: &'a Member) -> Option<&'a SpotCheck> {
+        self.latest_spot_check(member).filter(|spot| spot.outcome() == CheckOutcome::Passed)
+    }
+
     /// Below feature level 7, a missed renewal leaves the whole pool as it was.
     fn is_old_in_pool(&self, member: &Member) -> bool {
+        if self.spot_pass(member).is_some() {
+            return false;
+        }
         let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {
             renewal.is_interrupted || renewal.missed.is_some() && !self.has_level(FeatureLevel::SEVEN)
         });
@@ -187,7 +202,10 @@ impl State {
     }
 
     pub(crate) fn may_serve(&self, member: &Member) -> bool {
-        member.hot.standing.is_paid() && member.retirement().is_none() && !self.expects_maintenance(member, 1)
+        member.hot.standing.is_paid()
+            && member.retirement().is_none()
+            && !self.expects_maintenance(member, 1)
+            && !member.is_drained()
     }
 
     /// Since when and why the pool is old; `None` if it is current or empty.
@@ -223,7 +241,7 @@ impl State {
         let mut keeps_unchecked = false;
         for ((node, member), finding) in self.members.iter_mut().zip(findings) {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let damping = finding.damping(data.damping, round);
+            let damping = finding.damping(data.damping, round, &self.meta);
             let is_steady = Damping::is_steady(damping, &self.meta.settings, round);
             let last_place = match finding {
                 Finding::Passed(ip) => Some(PoolPlace::current(*ip)),
@@ -256,7 +274,9 @@ impl State {
                 keeps_unchecked |= place.is_old && *finding == Finding::NoResult;
             }
             if (data.place, data.withdrawn, data.damping) != (place, withdrawn, damping) {
-                if data.place.is_some() != place.is_some() && member.hot.standing.is_paid() {
+                // With a spot check that agrees, the change has happened already.
+                let had_place = data.spot.map_or(data.place.is_some(), |spot| spot.outcome() == CheckOutcome::Passed);
+                if had_place != place.is_some() && member.hot.standing.is_paid() {
                     // Like an outage, the change counts from the start of its round.
                     let start_ms = record.now_ms.saturating_sub(self.meta.settings.interval_ms);
                     member.note_restriction_change(self.meta.level, start_ms);
@@ -292,7 +312,7 @@ impl State {
             if !passes || !self.may_serve(member) {
                 continue;
             }
-            if Damping::is_steady(finding.damping(data.damping, round), &self.meta.settings, round) {
+            if Damping::is_steady(finding.damping(data.damping, round, &self.meta), &self.meta.settings, round) {
                 field.steady += 1;
             } else {
                 field.waiting += 1;
@@ -303,6 +323,7 @@ impl State {
 
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
+        self.forget_spot_checks(fx);
         let marks_old_places = self.has_level(FeatureLevel::SEVEN);
         for (node, member) in self.members.iter_mut() {
             if member.profile.place().is_none() || member.keeps_place() {

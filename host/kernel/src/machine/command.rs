@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::cbor::impl_codec;
 use crate::checks::service::Service;
+use crate::checks::spot::SpotChecks;
 use crate::members::owner::OwnerRequest;
 use crate::points::statement::SealStatement;
 use crate::policies::approval::Approval;
@@ -148,6 +149,9 @@ pub enum Command {
     /// Moves the cluster's time to the supers' clocks, or stores how they differ from it. From feature level 5 on.
     #[n(90)]
     AdjustTime(#[n(0)] AdjustTime),
+    /// A super has checked services outside of the rounds. From feature level 8 on.
+    #[n(96)]
+    SpotChecks(#[n(0)] SpotChecks),
 }
 
 impl_codec!(Command);

@@ -122,6 +122,7 @@
 //!   records of the day.
 //! - Each super reports its config file, and the state decides which edits apply.
 //! - A check's request can have a placeholder for the supers' secret.
+//! - A [`spot`](crate::checks::spot) check changes the pool between rounds.
 //! - Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
 //! - A weight can be 0, a claimed member can change its path, and a listed one loses no uptime before it is queued.
 

@@ -209,6 +209,9 @@ pub struct Meta {
     /// The clock that measures the members' time [`away`](crate::members::away), ms.
     #[n(52)]
     pub away_clock_ms: Option<u64>,
+    /// Log index of the last [spot checks](crate::checks::spot), for caches that otherwise change only with a round.
+    #[n(54)]
+    pub spot_checked: Option<LogIndex>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -356,6 +359,7 @@ impl State {
             Command::PolicyReadiness(readiness) => self.store_readiness(readiness, fx),
             Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),
             Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),
+            Command::SpotChecks(checks) => self.store_spot_checks(checks, fx),
             Command::OperateOnce(once) => self.operate_once(once, fx),
         }
     }

@@ -65,8 +65,14 @@ impl RoundRecord {
 }
 
 impl State {
-    /// The facts of a member in the last settled round. A member outside of the queue has no excuse, and was not seen.
+    /// The facts of a member in the last settled round, unless a later spot check saw something else.
     pub fn facts_of(&self, member: &Member) -> RoundFacts {
+        let settled = self.settled_facts_of(member);
+        self.spot_facts(member).filter(|spot| spot.observation != settled.observation).unwrap_or(settled)
+    }
+
+    /// A member outside of the queue has no excuse, and was not seen.
+    fn settled_facts_of(&self, member: &Member) -> RoundFacts {
         if member.hot.queue_state.is_queued() {
             return member.hot.last_seen.map_or_else(|| legacy::facts::of_member(self, member), |seen| seen.facts);
         }

@@ -3,7 +3,7 @@
 //! The state has only the outages that can still change. All others are rows of history, each of which points to the
 //! member's previous one. So the store only appends, and needs no index by member.
 //!
-//! Invariant: outages follow from the [facts](crate::round::facts) alone. No decision depends on them.
+//! Invariant: outages follow from the [facts](crate::round::facts) of rounds and spot checks. No decision depends on them.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -16,8 +16,9 @@ use crate::members::{Absence, Member, QueueState};
 use crate::round::Report;
 use crate::round::blame::ExcuseKind;
 use crate::round::facts::{Condition, Observation, RoundFacts};
-use crate::{Effects, LogIndex, MemberNumber, NodeId, RoundId, RowWrite, Standing, State};
+use crate::{Digest, Effects, LogIndex, MemberNumber, NodeId, RoundId, RowWrite, Standing, State};
 
+mod spot;
 pub mod together;
 
 #[cfg(test)]
@@ -103,7 +104,7 @@ pub struct Outage {
     /// Its first round.
     #[n(0)]
     pub round: RoundId,
-    /// The start of that round, ms since 1970.
+    /// The start of that round, or the time of a spot check, ms since 1970.
     #[n(1)]
     pub from_ms: u64,
     /// The end of its last failed round; `None` while it lasts.
@@ -237,6 +238,13 @@ impl Outages {
         *self != before
     }
 
+    fn recover(&mut self, now_ms: u64) {
+        self.end(now_ms);
+        self.failed_rounds = 0;
+        self.down_rounds = 0;
+        self.unobserved_ms = None;
+    }
+
     fn end(&mut self, now_ms: u64) {
         let Some(mut outage) = self.lasting.take() else { return };
         self.ended_ms = now_ms.max(outage.from_ms);
@@ -306,6 +314,9 @@ impl State {
     /// A member's outages after a round; `None` if they stay as they are. Writes those that have ended.
     pub(super) fn next_outages(&self, round: MemberRound<'_>, fx: &mut Effects) -> Option<Outages> {
         let MemberRound { node, member, now_ms, .. } = round;
+        if self.is_disputed_by_spot_check(round) {
+            return None;
+        }
         let sign = self.sign(round);
         if !matches!(sign, Sign::Failed { .. }) && member.profile.open_outages().is_none() {
             return None;
@@ -317,11 +328,7 @@ impl State {
         let failed_ms = outages.unobserved_ms.take().unwrap_or(u64::MAX).min(self.meta.settled_ms);
         match sign {
             Sign::Nothing => outages.unobserved_ms = outages.lasting.as_ref().map(|_| failed_ms),
-            Sign::Ended => {
-                outages.end(failed_ms);
-                outages.failed_rounds = 0;
-                outages.down_rounds = 0;
-            }
+            Sign::Ended => outages.recover(failed_ms),
             Sign::Failed { kind, can_confirm } => {
                 self.add_failure(&mut outages, kind, start_ms, round);
                 outages.failed_rounds = CONFIRMING_ROUNDS.min(outages.failed_rounds.saturating_add(can_confirm.into()));
@@ -390,18 +397,22 @@ impl State {
         });
     }
 
+    fn failed_check_cause(&self, verdict: Verdict, policy: Option<Digest>) -> OutageCause {
+        if !verdict.is_by_component() {
+            return OutageCause::FailedExchange { reason: verdict.reason, value: verdict.value };
+        }
+        let policy = policy.and_then(|policy| self.policies.get(&policy));
+        let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
+        let timed_reason = verdict.time_unit_us(reasons).map(|_| verdict.reason);
+        OutageCause::FailedCheck { text: verdict.text(reasons), timed_reason }
+    }
+
     fn outage_cause(&self, MemberRound { member, facts, report, at, .. }: MemberRound<'_>) -> OutageCause {
         let hot = &member.hot;
         if facts.observation == Observation::FailedCheck {
             let checks = report.checks.as_deref();
             let verdict = checks.and_then(|checks| checks.result(at)).unwrap_or_default().verdict;
-            if !verdict.is_by_component() {
-                return OutageCause::FailedExchange { reason: verdict.reason, value: verdict.value };
-            }
-            let policy = checks.and_then(|checks| self.policies.get(&checks.policy?));
-            let reasons = policy.map_or(&[][..], |row| &row.description.reasons);
-            let timed_reason = verdict.time_unit_us(reasons).map(|_| verdict.reason);
-            return OutageCause::FailedCheck { text: verdict.text(reasons), timed_reason };
+            return self.failed_check_cause(verdict, checks.and_then(|checks| checks.policy));
         }
         if hot.standing == Standing::Banned {
             return OutageCause::Banned;

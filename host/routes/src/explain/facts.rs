@@ -7,7 +7,7 @@ use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation};
 
 use super::spans::Sentence;
-use super::{Background, listed};
+use super::{Background, checks, listed};
 
 pub(super) fn opening(name: &str, explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let now = &explanation.now;
@@ -16,7 +16,10 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
     }
     let cause = explanation.cause.as_ref().map(|cause| format!("{name} {}.", cause.text));
     if background.latest.observation == Observation::Served {
-        let mut text = vec![Sentence::from(format!("{name} served in round {}.", now.round))];
+        let mut text = vec![match checks::spot_ms(now).filter(|_| cause.is_none()) {
+            Some(ms) => Sentence::from(format!("{name} passed a spot check at ")).time(ms).text("."),
+            None => Sentence::from(format!("{name} served in round {}.", now.round)),
+        }];
         // A check that is only observed can fail beside that.
         text.extend(cause.map(Sentence::from));
         return text;

@@ -33,8 +33,8 @@ pub(super) fn why_unchecked(name: &str, now: &Situation, background: &Background
         format!("No super checks {name}, because checks are off in this network.")
     } else if background.check.is_none() {
         format!("No super checks {name}, because this network has no active check.")
-    } else if now.out {
-        format!("{name} enters the queue when this round ends, and is checked from then on.")
+    } else if now.out && checks::spot_ms(now).is_none() {
+        format!("{name} waits for a check, and enters the queue when this round ends.")
     } else {
         return None;
     })

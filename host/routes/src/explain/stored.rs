@@ -204,13 +204,7 @@ impl RoundKeys {
     ) -> Result<Option<Self>, StoreError> {
         let known: Vec<Option<NodeId>> = cluster
             .read_state(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
-        let removed = record.members.iter().zip(&known).filter(|(_, key)| key.is_none()).map(|(number, _)| *number);
-        let mut removed = store.past_members(&removed.collect::<Vec<_>>())?.into_iter();
-        let latest = known.into_iter().map(|key| key.or_else(|| removed.next()?));
-        let former = store.former_keys_at(record.index)?;
-        let keys: Option<Vec<NodeId>> =
-            record.members.iter().zip(latest).map(|(number, key)| former.get(number).copied().or(key)).collect();
-        Ok(keys.map(|by_number| {
+        Ok(store.round_keys(record, known)?.map(|by_number| {
             let mut sorted = by_number.clone();
             sorted.sort_unstable();
             Self { by_number, sorted }

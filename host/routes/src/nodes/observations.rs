@@ -105,7 +105,7 @@ impl Observations {
 
     /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.
     pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
-        let checks = self.checked.as_deref().and_then(|checked| MemberChecks::latest(node, checked, state));
+        let checks = MemberChecks::latest(node, self.checked.as_deref(), state);
         NodeObservation { in_pool: self.pool.of(state).contains(node), checks, ..self.of_node(node, state) }
     }
 }

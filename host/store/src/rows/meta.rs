@@ -144,6 +144,7 @@ mod tests {
             last_credit: None,
             usual_times: None,
             away_clock_ms: None,
+            spot_checked: None,
             pool_renewal: None,
             change_requests: None,
         }

@@ -1,6 +1,5 @@
 //! Checks one member's service on request: for `pingward doctor`, or for an admin who tries a check. A trial changes nothing.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,13 +20,9 @@ use wire::convert::checks::{read_service, write_line};
 use wire::pb;
 
 use super::engine::{Component, with_own_addresses};
+use super::rate_limit::RateLimit;
 use super::{Checker, check_line};
 
-const WINDOW: Duration = Duration::from_secs(60);
-/// Most trials of one key in a window.
-const TRIALS_PER_KEY: u32 = 6;
-/// Most keys with trials in a window.
-const KEYS: usize = 256;
 const CONCURRENT_TRIALS: usize = 16;
 
 /// Answers the call `CheckService`.
@@ -59,7 +54,7 @@ impl Trials {
             return Err(Status::permission_denied("supers check only nodes that have joined; start the node"));
         }
         let _permit = self.running.try_acquire().map_err(|_| Status::resource_exhausted("the super is busy; retry"))?;
-        self.limit.lock().admit(node, Instant::now())?;
+        self.limit.lock().admit(node, Instant::now()).map_err(|limit| Status::resource_exhausted(limit.to_string()))?;
         let (mode, planned) = group.read(|state| {
             let planned = state.active(Slot::Check).and_then(|(policy, row)| {
                 let component = self.checker.component(state, &policy);
@@ -177,52 +172,4 @@ impl Trial {
 
 fn busy<E>(_: E) -> Verdict {
     HostReason::Busy.into()
-}
-
-/// The trials of each key in the current window.
-struct RateLimit {
-    since: Instant,
-    trials: BTreeMap<NodeId, u32>,
-}
-
-impl RateLimit {
-    const fn new(now: Instant) -> Self {
-        Self { since: now, trials: BTreeMap::new() }
-    }
-
-    fn admit(&mut self, node: NodeId, now: Instant) -> Result<(), Status> {
-        if now.duration_since(self.since) >= WINDOW {
-            *self = Self::new(now);
-        }
-        let problem = match self.trials.get(&node) {
-            Some(trials) if *trials >= TRIALS_PER_KEY => format!("a node may ask for {TRIALS_PER_KEY} checks a minute"),
-            None if self.trials.len() >= KEYS => "too many nodes ask for checks".to_owned(),
-            Some(_) | None => {
-                *self.trials.entry(node).or_default() += 1;
-                return Ok(());
-            }
-        };
-        let seconds = WINDOW.saturating_sub(now.duration_since(self.since)).as_millis().div_ceil(1_000);
-        Err(Status::resource_exhausted(format!("{problem}; retry in {seconds} s")))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn trials_are_limited_for_each_key_and_for_all_keys_until_the_window_ends() {
-        let start = Instant::now();
-        let (mut limit, later) = (RateLimit::new(start), start + Duration::from_secs(20));
-        let (first, other) = (NodeId([0; 32]), NodeId(std::array::from_fn(|at| at as u8)));
-        (0..TRIALS_PER_KEY).for_each(|_| limit.admit(first, start).unwrap());
-        assert_eq!(
-            limit.admit(first, later).unwrap_err().message(),
-            "a node may ask for 6 checks a minute; retry in 40 s"
-        );
-        (1..KEYS).for_each(|key| limit.admit(NodeId([key as u8; 32]), later).unwrap());
-        assert!(limit.admit(other, later).unwrap_err().message().starts_with("too many nodes"));
-        assert!(limit.admit(first, start + WINDOW).is_ok() && limit.admit(other, start + WINDOW).is_ok());
-    }
 }

@@ -83,6 +83,10 @@ impl Startup {
         if part.policies.is_alone() {
             self.apply_file().await?;
         }
+        let (checks, store) = (part.checks.clone(), Arc::clone(&part.store));
+        if let Err(error) = tokio::task::spawn_blocking(move || checks.load_latest(&store)).await? {
+            tracing::warn!(%error, "cannot read the checks of the last round; results are missing until the next one");
+        }
         self.update_own_address().await;
         part.listed.set(config);
         if replica.addresses.is_alone() {
@@ -111,7 +115,7 @@ impl Startup {
         check_founder_policies(&part.group, &reload)
     }
 
-    /// Starts the tasks that run shadows, compile new policies and activate those of the config file.
+    /// Starts the tasks that run shadows and spot checks, compile new policies and activate those of the config file.
     fn run_policies(&self, events: Events, tasks: &Tasks) {
         let part = &self.part;
         let runner = Box::new(ShadowRunner {
@@ -123,6 +127,7 @@ impl Startup {
             shadows: part.shadows.clone(),
         });
         tasks.spawn("shadows", shadow::run(runner, tasks.draining()));
+        tasks.spawn("spot checks", part.checks.clone().run_spot_checks(part.node, tasks.draining()));
         tasks.spawn("preparing policies", part.policies.clone().run(tasks.draining()));
         tasks.spawn("edits of the config file", part.policies.clone().run_file_edits(tasks.draining()));
     }

@@ -15,6 +15,7 @@ const TEXT_BYTES: usize = 256;
 /// Reads a service. Only its size is checked here; [`Service::check`] names the remedy for other mistakes.
 pub fn read_service(service: pb::Service) -> Result<Service, Malformed> {
     Ok(Service {
+        spelling: None,
         port: read_port(service.port)?,
         scheme: service.tls.then_some(Transport::Https),
         path: Printable.check(service.path, 2 * PATH_BYTES, "a service's path that is too long or not printable")?,

@@ -50,6 +50,7 @@ fn a_hello() -> impl Strategy<Value = Hello> {
     let role = prop_oneof![Just(Role::Follower), Just(Role::Validator), Just(Role::Super), Just(Role::Bootstrap)];
     let texts = ("[ -~]{0,65}", "[ -~]{0,64}", "[ -~]{0,64}", option::of("[ -~]{0,64}"));
     let service = (any::<u16>(), "[ -~]{0,128}", "[ -~]{0,253}").prop_map(|(port, path, name)| Service {
+        spelling: None,
         port,
         path,
         name,

@@ -91,6 +91,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         rtt: partial.rtt.clone(),
     };
     let checks = partial.checks.as_ref().map(|checks| CheckReport {
+        doubted: None,
         seats: vec![(partial.seat, checks.columns.clone()); seats],
         confirmed: Bits::zeros(members),
         excused: Bits::zeros(members),

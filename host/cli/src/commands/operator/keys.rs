@@ -18,6 +18,7 @@ use commands::text::{Columns, field, time};
 use http::Method;
 use kernel::NodeId;
 
+use super::check_node::CheckNode;
 use super::sync_list::SyncList;
 use super::verify_owner::VerifyOwner;
 
@@ -33,6 +34,7 @@ pub struct NodesAndKeys {
 #[derive(Debug, Subcommand)]
 enum KeysCommand {
     Sync(SyncList),
+    Check(CheckNode),
     Verify(VerifyOwner),
     Admit(Admit),
     Expel(Expel),
@@ -43,6 +45,7 @@ impl NodesAndKeys {
     pub fn run(self) -> Result<(), Failure> {
         match self.keys {
             Some(KeysCommand::Sync(sync)) => block_on(sync.run()),
+            Some(KeysCommand::Check(check)) => block_on(check.run()),
             Some(KeysCommand::Verify(verify)) => block_on(verify.run()),
             Some(KeysCommand::Admit(admit)) => block_on(admit.run()),
             Some(KeysCommand::Expel(expel)) => block_on(expel.run()),

@@ -34,6 +34,7 @@ impl Command {
             Self::PolicyReadiness(_) => "able",
             Self::RaiseLevel(_) => "raise",
             Self::AdjustTime(_) => "adjust_time",
+            Self::SpotChecks(_) => "spot_checks",
             Self::OperateOnce(_) => "operate_once",
         }
     }
@@ -50,6 +51,7 @@ impl Command {
             Self::SealStatement(_) => FeatureLevel::THREE,
             Self::Approve(approval) => approval.level(),
             Self::AdjustTime(_) => FeatureLevel::FIVE,
+            Self::SpotChecks(_) => FeatureLevel::EIGHT,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -132,6 +134,7 @@ impl Command {
             Self::Owner(request) => &mut request.via,
             Self::Approve(approval) => &mut approval.via,
             Self::Order(order) => &mut order.via,
+            Self::SpotChecks(checks) => &mut checks.via,
             Self::Operate(operate) => &mut operate.author.get_or_insert_default().via,
             Self::OperateIf(conditional) => &mut conditional.operate.author.get_or_insert_default().via,
             Self::OperateOnce(once) => &mut once.operate.author.get_or_insert_default().via,
@@ -194,6 +197,7 @@ impl Command {
             Self::Evidence(evidence) => &mut evidence.now_ms,
             Self::RaiseLevel(raise) => &mut raise.now_ms,
             Self::AdjustTime(adjust) => &mut adjust.now_ms,
+            Self::SpotChecks(checks) => &mut checks.now_ms,
             Self::OperateOnce(once) => &mut once.operate.now_ms,
             Self::Chunk(_)
             | Self::Ready(_)

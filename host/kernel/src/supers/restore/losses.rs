@@ -159,6 +159,7 @@ impl Comparison<'_> {
             pool_renewal: _,
             usual_times: _,
             away_clock_ms: _,
+            spot_checked: _,
             statement: _,
             // These follow from the members, the accounts, the policies and the batches.
             next_number: _,
@@ -316,6 +317,7 @@ impl Comparison<'_> {
             withdrawn: _,
             damping: _,
             resolved: _,
+            spot: _,
             has_passed: _,
             legacy_failure: _,
             relapses: _,

@@ -1,7 +1,7 @@
 // The checks of a node's service, for the screens of supers and followers.
 
 import { html } from "../vendor/preact.js";
-import { NONE, roundTrip } from "../lib/format.js";
+import { NONE, roundTrip, time } from "../lib/format.js";
 import { Notice, badge } from "./basics.js";
 import { Table } from "./table.js";
 
@@ -19,10 +19,15 @@ const COLUMNS = {
   Duration: (check) => html`<span class="nowrap">${roundTrip(check.duration_us)}</span>`,
 };
 
-/** Each super's check in one round. */
+function origin({ spot_ms: spotMs, round, excused, mode }, isListed) {
+  if (spotMs) return html`As of a spot check at ${time(spotMs)}, which changes neither pay nor strikes.`;
+  return html`As of round ${round}. ${excused ? EXCUSED : !isListed && MODE_EFFECTS[mode]}`;
+}
+
+/** Each super's check in one round, or a spot check. */
 export const CheckTable = ({ checks, isListed }) => html`
   <${Table} rows=${checks.supers} columns=${COLUMNS} none="No super checked it in round ${checks.round}." />
-  <p class="muted">As of round ${checks.round}. ${checks.excused ? EXCUSED : !isListed && MODE_EFFECTS[checks.mode]}</p>`;
+  <p class="muted">${origin(checks, isListed)}</p>`;
 
 /** A notice if a node's checks did not pass, unless the cause of its state says so already. `subject` begins the title. */
 export function checkNotice({ checks, state_cause: cause }, subject) {

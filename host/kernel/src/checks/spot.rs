@@ -1,0 +1,282 @@
+//! Spot checks: checks by one super outside of the rounds, so that people do not wait for one. See
+//! `protocol.md#spot-checks`.
+//!
+//! A spot check decides a member's place in the [pool](super::pool), and the state that people read, until a round that
+//! opened after it has a result. An earlier round may have checked the member before or after it. If such a round
+//! disagrees, the spot check is repeated.
+//!
+//! Invariant: spot checks are stored apart from the results of rounds. Neither blame nor policies read them, so they
+//! change neither strikes nor pay.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::CheckMode;
+use super::finding::Finding;
+use super::pool::PASS_ROUNDS;
+use super::result::{CheckOutcome, CheckResult};
+use super::service::Endpoint;
+use crate::members::Member;
+use crate::policies::decide::Slot;
+use crate::round::facts::{Condition, Observation, RoundFacts};
+use crate::{Digest, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, Seat, Standing, State};
+
+/// Most results in one command.
+pub const SPOT_BATCH: usize = 256;
+
+/// See [`Command::SpotChecks`](crate::Command::SpotChecks).
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SpotChecks {
+    /// The super that checked.
+    #[n(0)]
+    pub via: Option<NodeId>,
+    /// The component and config that checked.
+    #[n(1)]
+    pub policy: Digest,
+    #[n(2)]
+    pub results: Vec<SpotResult>,
+    /// Time set by the leader, ms since 1970.
+    #[n(3)]
+    pub now_ms: u64,
+}
+
+/// One member's part of [`SpotChecks`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SpotResult {
+    #[n(0)]
+    pub node: NodeId,
+    /// The endpoint that was checked. The member may have another one by now.
+    #[n(1)]
+    pub endpoint: Endpoint,
+    #[n(2)]
+    pub result: CheckResult,
+    /// The address that was tried, unless the cluster knows it already.
+    #[n(3)]
+    pub address: Option<Ip>,
+}
+
+/// The last spot check of a member's endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SpotCheck {
+    /// The last settled round at that time. A repetition keeps it, so that one super cannot overrule the rounds for long.
+    #[n(0)]
+    after: RoundId,
+    #[n(1)]
+    status: Status,
+    /// When it was stored, ms since 1970.
+    #[n(2)]
+    pub time_ms: u64,
+    #[n(3)]
+    pub seat: Seat,
+    #[n(4)]
+    pub policy: Digest,
+    #[n(5)]
+    pub result: CheckResult,
+    #[n(6)]
+    pub address: Option<Ip>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+enum Status {
+    #[n(0)]
+    Latest,
+    /// A round that may be older disagrees. The result applies until the check is repeated.
+    #[n(1)]
+    Disputed,
+    /// A later round had the same outcome, and people read that. A pass still spares the member its
+    /// [wait](super::damping), and a check without a verdict is not repeated.
+    #[n(2)]
+    Confirmed,
+}
+
+impl SpotCheck {
+    pub const fn outcome(&self) -> CheckOutcome {
+        self.result.verdict.outcome
+    }
+
+    /// Whether a round with this base has surely checked the member later.
+    pub(crate) fn precedes(&self, base: RoundId) -> bool {
+        self.after < base
+    }
+
+    /// What remains of it after a round in which the member had this outcome.
+    fn after_round(self, outcome: CheckOutcome, has_place: bool, base: RoundId) -> Option<Self> {
+        use CheckOutcome::{Failed, Passed, Unknown};
+        let status = match (self.outcome(), outcome) {
+            (Passed, Failed) | (Failed, Passed) if !self.precedes(base) => Status::Disputed,
+            _ if !self.precedes(base) => self.status,
+            (Passed, Passed) if !has_place => Status::Confirmed,
+            (Unknown, Unknown) => Status::Confirmed,
+            (Passed | Failed, Unknown) if base.since(self.after) < PASS_ROUNDS => self.status,
+            _ => return None,
+        };
+        Some(Self { status, ..self })
+    }
+}
+
+impl Member {
+    fn stored_spot_check(&self) -> Option<&SpotCheck> {
+        self.profile.service.as_deref()?.spot.as_ref()
+    }
+}
+
+impl State {
+    /// The spot check that decides a member's place in the pool.
+    pub(super) fn spot_check<'a>(&self, member: &'a Member) -> Option<&'a SpotCheck> {
+        member.stored_spot_check().filter(|_| self.accepts_spot_check(member))
+    }
+
+    /// A member's spot check, unless a round has a later result.
+    pub fn latest_spot_check<'a>(&self, member: &'a Member) -> Option<&'a SpotCheck> {
+        self.spot_check(member).filter(|spot| spot.status != Status::Confirmed)
+    }
+
+    /// What the latest spot check saw; `None` if there is none, or if checks do not decide whether the member serves.
+    pub fn spot_facts(&self, member: &Member) -> Option<RoundFacts> {
+        if !member.is_listed() && self.check_mode() != CheckMode::Enforce {
+            return None;
+        }
+        let spot = self.latest_spot_check(member)?;
+        let observation = match spot.outcome() {
+            CheckOutcome::Passed => Observation::Served,
+            CheckOutcome::Failed => Observation::FailedCheck,
+            CheckOutcome::Unknown => Observation::Unobserved,
+        };
+        let condition = Condition::of(observation, None, false, self.is_in_maintenance(member, spot.time_ms));
+        Some(RoundFacts { observation, condition, excuse: None })
+    }
+
+    /// When a member passed its latest spot check, ms since 1970; `None` unless it did.
+    pub fn spot_pass_ms(&self, member: &Member) -> Option<u64> {
+        let spot = self.latest_spot_check(member).filter(|spot| spot.outcome() == CheckOutcome::Passed)?;
+        Some(spot.time_ms.min(self.meta.stamp_ms))
+    }
+
+    /// A spot check replaces neither a follower's pong nor the end of a ban.
+    fn accepts_spot_check(&self, member: &Member) -> bool {
+        if member.hot.standing == Standing::Banned {
+            return false;
+        }
+        if !member.is_listed() {
+            return member.keeps_place() && member.has_answered();
+        }
+        self.numbers.get(&member.profile.number).is_some_and(|node| self.may_return(node, member))
+    }
+
+    /// The members that the leader checks without a request, in order of key.
+    pub fn due_spot_checks(&self) -> impl Iterator<Item = NodeId> {
+        let is_on = self.has_level(FeatureLevel::EIGHT) && self.running_check().is_some();
+        let members = self.members.iter().take_while(move |_| is_on);
+        members.filter(|(_, member)| self.needs_spot_check(member)).map(|(node, _)| *node)
+    }
+
+    fn needs_spot_check(&self, member: &Member) -> bool {
+        let Some(data) = member.profile.service.as_deref() else { return false };
+        let lacks_result = match data.spot {
+            Some(spot) => spot.status == Status::Disputed,
+            None if !member.is_listed() || data.place.is_some() => false,
+            None => {
+                // The round after a change may have checked the previous URL.
+                let has_new_url = self.meta.settled <= data.since.next();
+                has_new_url || data.last_result().is_none() || !member.hot.queue_state.is_queued()
+            }
+        };
+        lacks_result && self.accepts_spot_check(member)
+    }
+
+    /// Stores the results that count, and returns their number.
+    pub(crate) fn store_spot_checks(&mut self, checks: &SpotChecks, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.require_level(FeatureLevel::EIGHT)?;
+        let are_sorted = checks.results.is_sorted_by(|one, next| one.node < next.node);
+        if checks.results.len() > SPOT_BATCH || !are_sorted {
+            return Err(Rejection::Malformed { what: "the results of the spot checks".into() });
+        }
+        let seat = self.meta.seats.iter().find(|row| Some(row.holder.node) == checks.via).map(|row| row.seat);
+        let is_current = self.running_check().is_some() && self.slot(Slot::Check).row.active == Some(checks.policy);
+        let Some(seat) = seat.filter(|_| is_current) else { return Ok(Reply::Changed { count: 0 }) };
+        let time_ms = self.advance_time(checks.now_ms);
+        let mut count = 0;
+        for SpotResult { node, endpoint, result, address } in &checks.results {
+            let Some(member) = self.members.get(node) else { continue };
+            if !self.accepts_spot_check(member) || member.profile.endpoint().as_ref() != Some(endpoint) {
+                continue;
+            }
+            let disputed = member.stored_spot_check().filter(|spot| spot.status == Status::Disputed);
+            let spot = SpotCheck {
+                after: disputed.map_or(self.meta.settled, |spot| spot.after),
+                status: Status::Latest,
+                time_ms,
+                seat,
+                policy: checks.policy,
+                result: *result,
+                address: *address,
+            };
+            if self.counts_spot_check(node, member, &spot) {
+                self.set_spot_check(*node, Some(spot), fx);
+                self.note_spot_outage(*node, &spot, fx);
+                count += 1;
+            } else if disputed.is_some() {
+                self.set_spot_check(*node, None, fx);
+            }
+        }
+        self.meta.spot_checked = Some(fx.index);
+        Ok(Reply::Changed { count })
+    }
+
+    fn counts_spot_check(&self, node: &NodeId, member: &Member, spot: &SpotCheck) -> bool {
+        match spot.outcome() {
+            CheckOutcome::Passed => true,
+            // Its reason is better than no result, but replaces none.
+            CheckOutcome::Unknown => member.stored_spot_check().is_none() && self.needs_spot_check(member),
+            // One check can show neither a common cause nor a bad route, so these cases are left to the rounds.
+            CheckOutcome::Failed => member.profile.place().is_none_or(|place| {
+                let has_others = self.members.iter().any(|(key, other)| key != node && self.is_in_pool(other));
+                !place.is_old && spot.seat.is_in(member.hot.passed_by) && has_others
+            }),
+        }
+    }
+
+    fn set_spot_check(&mut self, node: NodeId, spot: Option<SpotCheck>, fx: &mut Effects) {
+        let Some(member) = self.members.get_mut(&node) else { return };
+        if let Some(data) = &mut member.profile.service {
+            data.spot = spot;
+        }
+        fx.store_profile(node, member);
+    }
+
+    /// Compares the spot checks with the findings of a round, of which there is one for each member. Call this after the
+    /// renewal of the pool.
+    pub(super) fn review_spot_checks(&mut self, findings: &[Finding], base: RoundId, fx: &mut Effects) {
+        let mut changes = Vec::new();
+        for ((node, member), finding) in self.members.iter().zip(findings) {
+            let Some(before) = member.stored_spot_check() else { continue };
+            let outcome = match finding {
+                Finding::Passed(_) => CheckOutcome::Passed,
+                Finding::Shared(_) | Finding::CatchingUp { .. } | Finding::Failed { .. } => CheckOutcome::Failed,
+                Finding::Gone | Finding::NoResult => CheckOutcome::Unknown,
+            };
+            let has_place = member.profile.place().is_some();
+            let after = self.spot_check(member).and_then(|spot| spot.after_round(outcome, has_place, base));
+            if after != Some(*before) {
+                changes.push((*node, after));
+            }
+        }
+        for (node, spot) in changes {
+            self.set_spot_check(node, spot, fx);
+        }
+    }
+
+    /// Forgets the spot checks of a backup, which may be old.
+    pub(super) fn forget_spot_checks(&mut self, fx: &mut Effects) {
+        let checked = self.members.iter().filter(|(_, member)| member.stored_spot_check().is_some());
+        for node in checked.map(|(node, _)| *node).collect::<Vec<_>>() {
+            self.set_spot_check(node, None, fx);
+        }
+        self.meta.spot_checked = None;
+    }
+}
+
+#[cfg(test)]
+mod tests;
