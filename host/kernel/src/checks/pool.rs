@@ -164,10 +164,7 @@ impl State {
                 let is_old = self.is_old_in_pool(member);
                 let address = match endpoint.host {
                     Host::Ip(ip) => Some(ip),
-                    Host::Name(_) => {
-                        let resolved = member.profile.service.as_ref().and_then(|data| data.resolved);
-                        self.spot_pass(member).and_then(|spot| spot.address).or(resolved)
-                    }
+                    Host::Name(_) => member.profile.service.as_ref().and_then(|data| data.resolved),
                 };
                 entries.push(PoolEntry { node, member, endpoint, address, is_old });
             }
@@ -186,13 +183,9 @@ impl State {
         has_place && self.check_mode() != CheckMode::Off && self.may_serve(member)
     }
 
-    fn spot_pass<'a>(&self, member: &'a Member) -> Option<&'a SpotCheck> {
-        self.latest_spot_check(member).filter(|spot| spot.outcome() == CheckOutcome::Passed)
-    }
-
     /// Below feature level 7, a missed renewal leaves the whole pool as it was.
     fn is_old_in_pool(&self, member: &Member) -> bool {
-        if self.spot_pass(member).is_some() {
+        if self.spot_pass_ms(member).is_some() {
             return false;
         }
         let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {

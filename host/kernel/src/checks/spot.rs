@@ -15,8 +15,9 @@ use minicbor::{Decode, Encode};
 use super::CheckMode;
 use super::finding::Finding;
 use super::pool::PASS_ROUNDS;
+use super::report::PartialChecks;
 use super::result::{CheckOutcome, CheckResult};
-use super::service::Endpoint;
+use super::service::{Endpoint, Host};
 use crate::members::Member;
 use crate::policies::decide::Slot;
 use crate::round::facts::{Condition, Observation, RoundFacts};
@@ -53,7 +54,20 @@ pub struct SpotResult {
     pub result: CheckResult,
     /// The address that was tried, unless the cluster knows it already.
     #[n(3)]
-    pub address: Option<Ip>,
+    address: Option<Ip>,
+    /// Likewise, the IPv6 address at which a name passed.
+    #[n(4)]
+    ipv6: Option<Ip>,
+}
+
+impl SpotResult {
+    /// The result at a position of a walk; `None` unless the published endpoint was checked.
+    pub fn of(node: NodeId, endpoint: Endpoint, checks: &PartialChecks, at: usize) -> Option<Self> {
+        let columns = &checks.columns;
+        let result = columns.get(at).filter(|_| !checks.unpublished.contains(&(at as u32)))?;
+        let ipv6 = columns.ipv6.as_ref().and_then(|ipv6| ipv6.address(at));
+        Some(Self { node, endpoint, result, address: columns.address(at), ipv6 })
+    }
 }
 
 /// The last spot check of a member's endpoint.
@@ -73,8 +87,6 @@ pub struct SpotCheck {
     pub policy: Digest,
     #[n(5)]
     pub result: CheckResult,
-    #[n(6)]
-    pub address: Option<Ip>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -198,7 +210,8 @@ impl State {
         let Some(seat) = seat.filter(|_| is_current) else { return Ok(Reply::Changed { count: 0 }) };
         let time_ms = self.advance_time(checks.now_ms);
         let mut count = 0;
-        for SpotResult { node, endpoint, result, address } in &checks.results {
+        for checked in &checks.results {
+            let SpotResult { node, endpoint, result, .. } = checked;
             let Some(member) = self.members.get(node) else { continue };
             if !self.accepts_spot_check(member) || member.profile.endpoint().as_ref() != Some(endpoint) {
                 continue;
@@ -211,9 +224,9 @@ impl State {
                 seat,
                 policy: checks.policy,
                 result: *result,
-                address: *address,
             };
             if self.counts_spot_check(node, member, &spot) {
+                self.note_spot_addresses(checked);
                 self.set_spot_check(*node, Some(spot), fx);
                 self.note_spot_outage(*node, &spot, fx);
                 count += 1;
@@ -235,6 +248,17 @@ impl State {
                 let has_others = self.members.iter().any(|(key, other)| key != node && self.is_in_pool(other));
                 !place.is_old && spot.seat.is_in(member.hot.passed_by) && has_others
             }),
+        }
+    }
+
+    /// Load balancers get the addresses at which a name has passed.
+    fn note_spot_addresses(&mut self, checked: &SpotResult) {
+        if checked.result.verdict.outcome == CheckOutcome::Passed
+            && matches!(checked.endpoint.host, Host::Name(_))
+            && let Some(data) = self.members.get_mut(&checked.node).and_then(|member| member.profile.service.as_mut())
+        {
+            data.resolved = checked.address.or(data.resolved);
+            data.resolved_ipv6 = checked.ipv6.or(data.resolved_ipv6);
         }
     }
 

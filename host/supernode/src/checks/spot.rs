@@ -129,11 +129,9 @@ impl Checker {
         let running = parts.engine.start(job);
         let _void_if_late = timeout(Duration::from_micros(running.deadline_us()), ended.notified()).await;
         let checks = running.finish();
-        let results = nodes.iter().zip(endpoints).enumerate().filter_map(|(at, (node, endpoint))| {
-            let result = checks.columns.get(at).filter(|_| !checks.unpublished.contains(&(at as u32)))?;
-            Some(SpotResult { node: *node, endpoint: endpoint?, result, address: checks.columns.address(at) })
-        });
-        let results = results.collect();
+        let members = nodes.iter().zip(endpoints).enumerate();
+        let results =
+            members.filter_map(|(at, (node, endpoint))| SpotResult::of(*node, endpoint?, &checks, at)).collect();
         Ok(SpotChecks { via: Some(own), policy: checks.policy, results, now_ms: parts.group.now_ms() })
     }
 

@@ -44,7 +44,7 @@ fn command(world: &World, node: NodeId, verdict: Verdict) -> Command {
     Command::SpotChecks(SpotChecks {
         via: Some(world.state.meta.seats[0].holder.node),
         policy: policy("check"),
-        results: vec![SpotResult { node, endpoint, result: verdict.into(), address: Some(V4) }],
+        results: vec![SpotResult { node, endpoint, result: verdict.into(), address: Some(V4), ipv6: None }],
         now_ms: world.now_ms,
     })
 }
