@@ -122,6 +122,16 @@ groups:
         annotations:
           summary: "The super {{ $labels.name }} has proposed a request that its author had not signed. The others have refused it."
           description: "Treat its machine and key as stolen: `pingward cluster remove {{ $labels.node }}`."
+      - alert: PingwardLinkDoubted
+        expr: |-
+          pingward_link_doubted_paths > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A super doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, or names do not resolve. These failures give no strike."
+          description: "`pingward status` on that super names the path (protocol.md#link). If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
           max by (cluster) (pingward_members_refused) > 0
@@ -243,8 +253,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A quarter or more of a super's checks do not count, because of its own trouble or because the replies permit no judgement."
-          description: "`pingward status` names the super, the reason and the cure."
+          summary: "A quarter or more of a super's checks do not count, because of its own trouble or because the replies permit no judgement. Or a node is out of the pool, and no super can judge it."
+          description: "`pingward status` names the super or the nodes, the reason and the cure."
       - alert: PingwardChecksDisagree
         expr: |-
           max by (cluster) ((pingward_check_problems{kind="checks_disagree"} and on (cluster, instance) pingward_leading == 1)) > 0

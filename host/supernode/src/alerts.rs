@@ -11,6 +11,7 @@ mod expiry;
 mod forgeries;
 mod health;
 mod history;
+mod link;
 mod tracker;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
+pub use link::LinkWatch;
 use net::listen::certificate::ServedCertificate;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
@@ -58,6 +60,7 @@ pub struct Alerts {
     certificate: Option<ServedCertificate>,
     history: HistoryWatch,
     refused_members: RefusedMembers,
+    link_watch: LinkWatch,
     state: Arc<Mutex<AlertState>>,
 }
 
@@ -104,6 +107,7 @@ impl Alerts {
             certificate,
             history,
             refused_members: RefusedMembers::default(),
+            link_watch: LinkWatch::default(),
             state,
         }
     }
@@ -111,6 +115,11 @@ impl Alerts {
     /// The members without a place, which the super's loop records.
     pub const fn refused_members(&self) -> &RefusedMembers {
         &self.refused_members
+    }
+
+    /// The doubts about this super's link, which its loop records.
+    pub const fn link_watch(&self) -> &LinkWatch {
+        &self.link_watch
     }
 
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
@@ -169,6 +178,7 @@ impl Alerts {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
+            doubted_paths: self.link_watch.alerts(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
             diverged: self.diverged.get(),

@@ -395,6 +395,8 @@ impl Health {
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
         let help = "Members that this super refuses for capacity, and that answer no other super";
         series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
+        let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
+        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
         let help = "1 while a restore from a backup waits for an admin's confirmation";
         series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.is_restore_unconfirmed)));
         let age = ConstGauge::new(self.settled_ago.as_secs_f64());

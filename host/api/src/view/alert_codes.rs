@@ -55,6 +55,7 @@ alert_codes! {
     TimeJumped = "time_jumped", Cluster;
     RestoreUnconfirmed = "restore_unconfirmed", Cluster;
     RoundsSuspect = "rounds_suspect", Cluster;
+    LinkDoubted = "link_doubted", EachSuper;
     MembersRefused = "members_refused", EachSuper;
     MovesHeld = "moves_held", Cluster;
     PolicyCannotRun = "policy_cannot_run", Cluster;

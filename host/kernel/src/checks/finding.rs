@@ -1,5 +1,6 @@
 //! What the checks of a round show about a member's place in the [pool](super::pool).
 
+use super::addresses::is_wrong_at_other_address;
 use super::common_cause::{Evidence, Symptom};
 use super::damping::Damping;
 use super::report::CheckReport;
@@ -7,7 +8,7 @@ use super::result::{CheckOutcome, CheckResult};
 use super::service::ServiceData;
 use crate::members::{Member, Profile};
 use crate::round::{Presence, Report};
-use crate::{Ip, RoundId, Seat};
+use crate::{Ip, Meta, RoundId, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
@@ -16,15 +17,12 @@ pub(super) enum Finding {
     /// It was working, and fails together with most others.
     Shared(Symptom),
     /// It failed together with most others, and these have recovered, or it did so at another address than its last.
-    CatchingUp {
-        has_reply: bool,
-    },
+    CatchingUp { has_reply: bool },
     /// It failed alone, or is to blame for its silence.
-    Failed {
-        has_reply: bool,
-    },
+    Failed { has_reply: bool },
     /// It has left the queue, or has no service.
     Gone,
+    /// Includes a failure that the supers' links may have caused.
     NoResult,
 }
 
@@ -35,6 +33,7 @@ impl Finding {
         let Some(data) = member.profile.service.as_deref() else { return Self::Gone };
         let outcome = checks.outcome(at);
         if outcome == CheckOutcome::Failed
+            && !checks.is_doubted(at)
             && let Some(failure) = evidence.failure(at, member)
         {
             // A member that has moved must not keep a place at its old address. Only the supers at which it passed can
@@ -71,7 +70,7 @@ impl Finding {
         };
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
         let is_wrong_there = |(seat, result): (Seat, CheckResult)| {
-            result.verdict.is_by_component()
+            (result.verdict.is_by_component() || is_wrong_at_other_address(checks, seat, at, data))
                 && was_tried_at(checks, seat, at, ip)
                 && evidence.is_common_at(seat, at, member, result) == Some(false)
         };
@@ -92,10 +91,12 @@ impl Finding {
     }
 
     /// A member's record after this finding.
-    pub(super) fn damping(self, before: Option<Damping>, round: RoundId) -> Option<Damping> {
+    pub(super) fn damping(self, before: Option<Damping>, round: RoundId, meta: &Meta) -> Option<Damping> {
         match self {
-            Self::Passed(_) => Damping::after_pass(before, round),
-            Self::Shared(_) | Self::CatchingUp { .. } => Damping::after_shared_failure(before, self.has_reply(), round),
+            Self::Passed(_) => Damping::after_pass(before, round, meta),
+            Self::Shared(_) | Self::CatchingUp { .. } => {
+                Damping::after_shared_failure(before, self.has_reply(), round, meta)
+            }
             Self::Failed { has_reply } => Damping::after_own_failure(before, has_reply),
             Self::Gone | Self::NoResult => before,
         }

@@ -5,6 +5,7 @@
 //!
 //! [`audit`](crate::replay::audit) repeats the merge of old rounds, so a change of its results needs a new feature level.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,6 +13,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;
+use super::ipv6::Ipv6Results;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::policies::decide::{Fault, Slot};
@@ -38,6 +40,9 @@ pub struct CheckColumns {
     /// an address, and those that passed at another than the published one. Always `None` below feature level 6.
     #[n(4)]
     pub addresses: Option<Vec<Indexed<Ip>>>,
+    /// What the names did over IPv6. Always `None` below feature level 8.
+    #[n(5)]
+    pub ipv6: Option<Ipv6Results>,
 }
 
 impl CheckColumns {
@@ -49,6 +54,7 @@ impl CheckColumns {
             values: vec![0; len],
             durations: vec![0; len],
             addresses: None,
+            ipv6: None,
         }
     }
 
@@ -87,6 +93,7 @@ impl CheckColumns {
     fn is_well_formed(&self, len: usize) -> bool {
         let addresses = self.addresses.as_deref().unwrap_or_default();
         [self.outcomes.len(), self.reasons.len(), self.values.len(), self.durations.len()] == [len; 4]
+            && self.ipv6.as_ref().is_none_or(|ipv6| ipv6.is_well_formed(len))
             && addresses.len() <= REPORT_ADDRESSES
             && addresses.is_sorted_by(|a, b| a.index < b.index)
             && addresses.last().is_none_or(|last| (last.index as usize) < len)
@@ -104,6 +111,7 @@ impl CheckColumns {
                 columns.addresses.get_or_insert_default().push(Indexed { index: at as u32, value });
             }
         }
+        columns.ipv6 = self.ipv6.as_ref().map(|ipv6| ipv6.select(len, &source));
         columns
     }
 }
@@ -122,7 +130,8 @@ pub struct PartialChecks {
     /// The component's first fault.
     #[n(3)]
     pub fault: Option<Fault>,
-    /// Positions of the members whose failure may be part of an outage, ascending. Empty from feature level 7 on.
+    /// Positions of the members whose failure the super's [link](crate::round::link) may have caused, ascending. Empty at
+    /// feature level 7. Below that, the failures that may be part of an outage.
     #[n(4)]
     pub unconfirmed: Vec<u32>,
 }
@@ -164,6 +173,9 @@ pub struct CheckReport {
     /// The feature level of the merge from 7 on, and 0 below that.
     #[n(7)]
     pub level: FeatureLevel,
+    /// Members whose failure the supers' links may have caused; `None` if there is none, and below feature level 8.
+    #[n(8)]
+    pub doubted: Option<Bits>,
 }
 
 /// The numbers of members by their merged outcome in one round.
@@ -214,6 +226,7 @@ impl CheckReport {
             fault: None,
             excused: Bits::zeros(len),
             level: if state.has_level(FeatureLevel::SEVEN) { state.meta.level } else { FeatureLevel(0) },
+            doubted: None,
         };
         for partial in partials {
             let Some(checks) = &partial.checks else { continue };
@@ -228,6 +241,9 @@ impl CheckReport {
             }
             if !is_current || !state.has_level(FeatureLevel::SIX) {
                 columns.addresses = None;
+            }
+            if !is_current || !state.has_level(FeatureLevel::EIGHT) {
+                columns.ipv6 = None;
             }
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
@@ -245,7 +261,41 @@ impl CheckReport {
         if report.fault.is_some() && !report.is_mostly_faults() {
             report.fault = None;
         }
+        if state.has_level(FeatureLevel::EIGHT) {
+            report.merge_doubts(state, partials, &to_base);
+        }
         Some(report)
+    }
+
+    /// A failure is doubted if a super doubts it, none got a wrong reply, and none at which the member passed last is sure of it.
+    fn merge_doubts(&mut self, state: &State, partials: &[&PartialReport], to_base: impl Fn(usize) -> Option<usize>) {
+        let mut doubting = BTreeMap::<usize, u8>::new();
+        for partial in partials {
+            for position in partial.checks.iter().flat_map(|checks| &checks.unconfirmed) {
+                *doubting.entry(*position as usize).or_default() |= bit(partial.seat);
+            }
+        }
+        if doubting.is_empty() {
+            return;
+        }
+        let round = state.meta.settled.next();
+        for (at, (_, member)) in state.queued().enumerate() {
+            let Some(seats) = to_base(at).and_then(|position| doubting.get(&position)) else { continue };
+            let is_sure = self
+                .failures(at)
+                .any(|(seat, result)| result.verdict.is_by_component() || seat.is_in(member.hot.passed_by & !seats));
+            let failure = member.profile.service.as_deref().and_then(|data| data.failure);
+            let has_expired =
+                failure.is_some_and(|failure| failure.excuse_deadline(&state.meta.settings, round).is_none());
+            if self.outcome(at) == CheckOutcome::Failed && !is_sure && !has_expired {
+                self.doubted.get_or_insert_with(|| Bits::zeros(state.queue.len())).set(at);
+            }
+        }
+    }
+
+    /// Whether the member at a position has failed, and the supers' [links](crate::round::link) may be the cause.
+    pub fn is_doubted(&self, at: usize) -> bool {
+        self.doubted.as_ref().is_some_and(|doubted| doubted.get(at))
     }
 
     fn is_mostly_faults(&self) -> bool {
@@ -263,6 +313,7 @@ impl CheckReport {
 
     pub(crate) fn is_well_formed(&self, len: usize) -> bool {
         self.confirmed.is_well_formed(len)
+            && self.doubted.as_ref().is_none_or(|doubted| doubted.is_well_formed(len))
             && self.excused.is_well_formed(len)
             && self.seats.iter().all(|(_, columns)| columns.is_well_formed(len))
     }
@@ -345,6 +396,7 @@ impl CheckReport {
         let confirmed = select_bits(&self.confirmed);
         let excused = select_bits(&self.excused);
         let seats = self.seats.iter().map(|(seat, columns)| (*seat, columns.select(len, &source))).collect();
-        Self { seats, confirmed, excused, fault: self.fault.clone(), ..*self }
+        let doubted = self.doubted.as_ref().map(select_bits);
+        Self { seats, confirmed, excused, doubted, fault: self.fault.clone(), ..*self }
     }
 }

@@ -8,11 +8,14 @@
 //! 1. Call [`CheckWalk::tick`] at [`CheckWalk::next_due_us`]. A late call shows that this super was delayed.
 //! 2. For each check that it returns, get its target from [`CheckWalk::begin`], carry out the exchange, and pass the verdict
 //!    to [`CheckWalk::record`].
-//! 3. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
+//! 3. After each tick, carry out [`CheckWalk::take_controls`], and pass their ends to [`CheckWalk::end_control`].
+//! 4. When the walk [is over](CheckWalk::is_over), or the partial report cannot wait, call [`CheckWalk::finish`].
 //!
 //! Invariant: a failed exchange is reported only if this super's delays during it add up to at most `C`/4. An exchange
 //! has several steps, so an overloaded super can use up the time limit without one long delay. A reply that permits no
 //! judgement is void after any delay.
+
+mod control;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -20,15 +23,21 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::ops::Range;
 
+pub use control::Control;
+pub(crate) use control::Controls;
+
 use super::CheckMode;
 use super::exchange::{Seed, Transport};
 use super::report::{CheckColumns, PartialChecks};
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use super::service::Host;
 use super::target::{Target, Targets};
+use super::visit::Conclusion;
 use crate::base::hasher::Hasher;
 use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::base::random::mix;
 use crate::policies::decide::{Fault, Slot};
+use crate::round::link::{AttemptId, Doubts};
 use crate::round::{OpenRound, draw};
 use crate::{Digest, FeatureLevel, NodeId, RoundId, State, legacy};
 
@@ -37,6 +46,9 @@ pub const CONCURRENT_CHECKS: usize = 2_048;
 
 /// A tick that is late by at most the time limit divided by this is no delay. The caller may start checks in batches.
 pub const TOLERATED_LAG_DIVISOR: u64 = 16;
+
+/// The time that a walk outside of rounds adds for lookups, µs.
+const LOOKUP_WAIT_US: u64 = 15_000_000;
 
 /// The component and the settings with which a round is checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,11 +127,15 @@ pub struct CheckWalk {
     /// Times and positions, in the order in which they are due. Those before `next` were handed out.
     schedule: Vec<(u64, u32)>,
     next: usize,
+    /// For the checks before this index, it is already decided whether they are slow.
+    next_slow: usize,
+    due_controls: Vec<Control>,
     /// For each member, when its check was handed out; `None` before that, and once it has a result or is skipped.
     began_us: Vec<Option<u64>>,
     running: usize,
     due_us: u64,
     end_us: u64,
+    is_on_request: bool,
     /// The periods in which this super was delayed, ascending.
     delays: Vec<Range<u64>>,
     /// The members whose exchanges failed or were inconclusive: the period of each, and the delay that it tolerates, µs.
@@ -145,10 +161,13 @@ impl CheckWalk {
         Self {
             schedule: drawn.iter().map(|check| (now_us.saturating_add(check.at_us), check.position)).collect(),
             next: 0,
+            next_slow: 0,
+            due_controls: Vec::new(),
             began_us: alloc::vec![None; queue.len()],
             running: 0,
             due_us: now_us,
             end_us: now_us.saturating_add(plan.interval_us),
+            is_on_request: false,
             delays: Vec::new(),
             doubtful: Vec::new(),
             checks: PartialChecks {
@@ -163,6 +182,19 @@ impl CheckWalk {
             targets,
             secret,
         }
+    }
+
+    /// Makes this a walk outside of rounds, which waits for a fresh lookup of each name, and does not test the link.
+    #[must_use]
+    pub fn on_request(mut self) -> Self {
+        self.end_us = self.end_us.saturating_add(LOOKUP_WAIT_US);
+        self.is_on_request = true;
+        self.targets.controls = Controls::default();
+        self
+    }
+
+    pub const fn is_on_request(&self) -> bool {
+        self.is_on_request
     }
 
     pub const fn plan(&self) -> &CheckPlan {
@@ -184,7 +216,9 @@ impl CheckWalk {
     pub fn tick(&mut self, now_us: u64) -> Vec<DueCheck> {
         if now_us.saturating_sub(self.due_us) > self.plan.timeout_us / TOLERATED_LAG_DIVISOR {
             self.delays.push(self.due_us..now_us);
+            self.targets.controls.note_delay(self.due_us.saturating_sub(self.plan.timeout_us / 2));
         }
+        self.begin_controls(now_us);
         let mut due = Vec::new();
         while let Some((at_us, position)) = self.schedule.get(self.next)
             && *at_us <= now_us
@@ -202,8 +236,37 @@ impl CheckWalk {
         };
         // While an exchange may be open, frequent ticks are due. If one is late, this super was delayed.
         let regular_us = now_us.saturating_add((self.plan.timeout_us / 8).max(1));
-        self.due_us = if self.running > 0 { next_us.min(regular_us) } else { next_us };
+        self.due_us = if self.is_waiting() { next_us.min(regular_us) } else { next_us };
         due
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.running > 0 || self.targets.controls.is_waiting()
+    }
+
+    /// Tests the link for the checks that have just failed, and for those that have used a quarter of their time.
+    fn begin_controls(&mut self, now_us: u64) {
+        while self.next_slow < self.next
+            && let Some((at_us, position)) = self.schedule.get(self.next_slow)
+            && at_us.saturating_add(self.plan.timeout_us / 4) <= now_us
+        {
+            if self.began_us.get(*position as usize).is_some_and(Option::is_some) {
+                self.targets.controls.note_slow(*position);
+            }
+            self.next_slow += 1;
+        }
+        let random = |position| mix(u128::from_le_bytes(self.secret) as u64 ^ u64::from(position));
+        self.due_controls.extend(self.targets.controls.begin(now_us, self.plan.timeout_us, random));
+    }
+
+    /// The controls that the last tick has made due.
+    pub fn take_controls(&mut self) -> Vec<Control> {
+        core::mem::take(&mut self.due_controls)
+    }
+
+    /// Notes the end of a control, with the time of its answer if it got one.
+    pub fn end_control(&mut self, id: AttemptId, answered_us: Option<u64>) {
+        self.targets.controls.end(id, answered_us);
     }
 
     /// When [`CheckWalk::tick`] must be called next, µs.
@@ -231,6 +294,7 @@ impl CheckWalk {
         }
         if let Ok(Host::Ip(ip)) = selected.as_ref().map(|target| &target.endpoint.host) {
             self.note_address(position, (*ip).into());
+            self.targets.controls.note_target(position, *ip);
         }
         selected.ok()
     }
@@ -238,6 +302,15 @@ impl CheckWalk {
     /// Notes the address that a check tried last. Only a target with a name needs this call.
     pub fn note_address(&mut self, position: u32, address: IpAddr) {
         self.targets.note_tried(position as usize, address.into());
+    }
+
+    /// Stores the result of a visit whose exchanges began `lookup_us` after the check.
+    pub fn conclude(&mut self, position: u32, lookup_us: u32, conclusion: &Conclusion) {
+        if let Some(Some(began_us)) = self.began_us.get_mut(position as usize) {
+            *began_us = began_us.saturating_add(lookup_us.into());
+        }
+        self.targets.note_conclusion(position as usize, conclusion);
+        self.record(position, conclusion.result);
     }
 
     /// Stores the result of a check. Only the first result for a member counts.
@@ -250,6 +323,7 @@ impl CheckWalk {
         } else if is_inconclusive(result) {
             self.doubtful.push((position, exchange, 0));
         }
+        self.targets.controls.note_result(position, result);
         self.checks.columns.set(position as usize, result);
     }
 
@@ -264,14 +338,23 @@ impl CheckWalk {
         self.checks.fault.get_or_insert(fault);
     }
 
-    /// Whether every check has a result, or the interval has ended.
+    /// Whether every check has a result and its controls, or the interval has ended.
     pub fn is_over(&self, now_us: u64) -> bool {
-        self.next == self.schedule.len() && self.running == 0 || now_us >= self.end_us
+        self.next == self.schedule.len() && !self.is_waiting() || now_us >= self.end_us
     }
 
     /// The results for the partial report. Checks that began and have no result are void. So are those that never began,
     /// if the member is listed, or `is_connected` says that it has a stream to this super.
-    pub fn finish(mut self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) -> PartialChecks {
+    pub fn finish(self, now_us: u64, is_connected: impl Fn(&NodeId) -> bool) -> PartialChecks {
+        self.finish_with_doubts(now_us, is_connected).0
+    }
+
+    /// Like [`CheckWalk::finish`], and also says on which paths the unconfirmed failures were.
+    pub fn finish_with_doubts(
+        mut self,
+        now_us: u64,
+        is_connected: impl Fn(&NodeId) -> bool,
+    ) -> (PartialChecks, Doubts) {
         // This notes a delay that lasts until now.
         let late = self.tick(now_us);
         let never_begun = late.into_iter().chain(self.upcoming()).map(|check| (check.position, check.node));
@@ -294,10 +377,15 @@ impl CheckWalk {
         self.checks.unpublished.sort_unstable();
         self.checks.unpublished.dedup();
         self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
+        self.checks.columns.ipv6 = self.targets.ipv6_results();
+        let has_failed =
+            |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());
+        let (unconfirmed, doubts) = self.targets.controls.doubted(has_failed);
+        self.checks.unconfirmed = unconfirmed;
         if self.plan.level < FeatureLevel::SEVEN {
             self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
         }
-        self.checks
+        (self.checks, doubts)
     }
 }
 

@@ -125,6 +125,7 @@
 //! - A [`spot`](crate::checks::spot) check changes the pool between rounds.
 //! - Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
 //! - A weight can be 0, a claimed member can change its path, and a listed one loses no uptime before it is queued.
+//! - A doubt about a super's [`link`](crate::round::link) excuses pings and checks, and an answer clears strikes in any round.
 
 use alloc::string::ToString;
 use core::fmt;

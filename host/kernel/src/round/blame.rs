@@ -20,9 +20,13 @@ use super::grace::Grace;
 use super::merge::Pings;
 use super::{Presence, Report, fact};
 use crate::checks::common_cause::Evidence;
-use crate::checks::failure::PATIENCE_ROUNDS;
+use crate::checks::failure::{MAX_EXCUSE_MS, PATIENCE_ROUNDS};
 use crate::members::{Member, QueueState};
 use crate::{RoundId, Standing, State};
+
+/// A doubted link excuses a follower that is down for this many rounds after its last answer. The test of a lossy link
+/// misses some silences, and one such strike must not lead to the next.
+const RECENT_ANSWER_ROUNDS: u64 = 8;
 
 crate::named_enum! {
     /// A reason why a member that did not serve gets no strike.
@@ -105,6 +109,12 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
     if allows(Leaving) && is_leaving(member, round.base) {
         return excused(Leaving, None);
     }
+    if allows(CutOff)
+        && is_silent
+        && let Some(until) = link_excuse_end(round, member, pings)
+    {
+        return excused(CutOff, Some(until));
+    }
     if allows(Reconnecting) && is_absent && grace.excuses(pings, &member.hot) {
         return excused(Reconnecting, Some(grace.last_round(report.round, &member.hot)));
     }
@@ -129,6 +139,9 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
         if allows(OtherSuper) && evidence.witnesses(at, member).next().is_none() {
             return excused(OtherSuper, Some(deadline));
         }
+        if allows(CutOff) && report.checks.as_deref().is_some_and(|checks| checks.is_doubted(at)) {
+            return excused(CutOff, None);
+        }
         if allows(CommonCause) && failure.is_explained(report.round, evidence.has_reply(at)) {
             return excused(CommonCause, Some(failure.catch_up_end().unwrap_or(deadline).min(deadline)));
         }
@@ -138,6 +151,25 @@ pub(super) fn blame(round: &Circumstances<'_>, at: usize, member: &Member, pings
         }
     }
     Blame { presence: Presence::Down, excuse: None }
+}
+
+/// The last round in which a doubted [link](super::link) excuses a silent follower; `None` if it does not.
+fn link_excuse_end(round: &Circumstances<'_>, member: &Member, pings: Pings) -> Option<RoundId> {
+    let hot = &member.hot;
+    let now = round.report.round;
+    // `rounds accept` ends `trusted_up`, and with it the long excuse.
+    let longest = if hot.trusted_up {
+        MAX_EXCUSE_MS / round.state.meta.settings.interval_ms.max(1)
+    } else {
+        RECENT_ANSWER_ROUNDS
+    };
+    let until = if pings.is_link_doubted {
+        // When the path returns, its followers reconnect one by one.
+        now.plus(round.grace.rounds)
+    } else {
+        hot.last_seen?.facts.excuse.filter(|excuse| excuse.kind == ExcuseKind::CutOff)?.until?
+    };
+    Some(until.min(hot.last_up.plus(longest))).filter(|until| *until >= now)
 }
 
 /// Whether the supers closed the member's stream, or the member did so properly, while a round with this base was open.
@@ -160,7 +192,7 @@ impl ExcuseKind {
                 "the node had said goodbye, its version was no longer accepted, or an operator had banned it or taken it off its list"
             }
             Self::Reconnecting => "the node was new in the queue or had lost its super, and needs time to connect",
-            Self::CutOff => "the super could not reach other nodes at that moment either",
+            Self::CutOff => "the super had trouble reaching other nodes too, so its own link may be the cause",
             Self::Outage => "the node was not seen since an outage of the supers, which may have lost its goodbye",
             Self::OtherSuper => "the service failed only at other supers than those at which it passed last",
             Self::CommonCause => {
@@ -181,7 +213,9 @@ impl ExcuseKind {
             Self::NoResult => "with the next result",
             Self::Leaving | Self::Outage => "when the node leaves the queue, at the settlement",
             Self::Reconnecting => "with the super's grace period",
-            Self::CutOff => "when the super reaches other nodes",
+            Self::CutOff => {
+                "once the link works and the node had time to connect, with `pingward rounds accept`, or after a week"
+            }
             Self::OtherSuper => "when such a super checks it again, with `pingward rounds accept`, or after a week",
             Self::CommonCause => {
                 "once the cause is over and the service had time to catch up, with `pingward rounds accept`, or after a week"
@@ -250,7 +284,9 @@ impl Report {
     /// Whether the guard counts the member at a position as missing. An excuse that could hide a large loss for long
     /// does not keep a round trusted.
     pub(super) fn is_missing(&self, at: usize) -> bool {
-        let hides_loss = |excuse: Excuse| excuse.kind.is_for_checks() || excuse.kind == ExcuseKind::Outage;
+        let hides_loss = |excuse: Excuse| {
+            excuse.kind.is_for_checks() || matches!(excuse.kind, ExcuseKind::Outage | ExcuseKind::CutOff)
+        };
         self.presence(at) == Presence::Down || self.stored_excuse(at).is_some_and(hides_loss)
     }
 

@@ -38,13 +38,16 @@ pub(crate) struct Grace {
     seats: u8,
     /// The last round of the longest of these periods.
     until: RoundId,
+    /// See [`grace_rounds`].
+    pub(super) rounds: u64,
     /// See [`reconnect_rounds`].
     reconnect_rounds: u64,
 }
 
 impl Grace {
     pub(super) fn of(seats: &[SeatReport], round: RoundId, grace_rounds: u64) -> Self {
-        let mut grace = Self { seats: 0, until: round, reconnect_rounds: reconnect_rounds(grace_rounds) };
+        let mut grace =
+            Self { seats: 0, until: round, rounds: grace_rounds, reconnect_rounds: reconnect_rounds(grace_rounds) };
         for seat in seats.iter().filter(|seat| seat.grace_until >= round) {
             grace.seats |= bit(seat.seat);
             grace.until = grace.until.max(seat.grace_until);

@@ -190,19 +190,23 @@ pub fn merge_without(
         checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
         excuses: None,
     };
-    let unconfirmed = unconfirmed_seats(&partials, &positions);
+    let unconfirmed = seats_with_fact(fact::UNCONFIRMED, &partials, &positions);
+    let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, &partials, &positions);
     let can_confirm = if state.has_level(FeatureLevel::SEVEN) { seats_with_expected_members(state) } else { u8::MAX };
     let mut all_pings = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
-        let unconfirmed = unconfirmed.get(at).copied().unwrap_or_default();
-        let pings = match positions.to_base(at) {
+        let mut pings = match positions.to_base(at) {
             Some(position) if !member.is_listed() => Pings::of(&partials, position),
             Some(_) | None => Pings::default(),
         };
         let mut facts = if member.is_listed() { fact::LISTED } else { pings.facts() };
         let silent = pings.pinged & !pings.answered | pings.absent & member.hot.last_pinged_by;
-        if silent & unconfirmed != 0 && silent & can_confirm & !unconfirmed == 0 {
+        let all_agree =
+            |seats: &[u8]| seats.get(at).is_some_and(|seats| silent & seats != 0 && silent & can_confirm & !seats == 0);
+        if all_agree(&unconfirmed) {
             facts |= fact::UNCONFIRMED;
+        } else if state.has_level(FeatureLevel::EIGHT) {
+            pings.is_link_doubted = all_agree(&doubting);
         }
         report.facts.push(facts);
         report.pinged.push(pings.pinged);
@@ -266,6 +270,8 @@ pub(crate) struct Pings {
     pub answered: u8,
     pub void: u8,
     pub absent: u8,
+    /// Whether the supers at which it was silent doubt their links to it, without [`fact::UNCONFIRMED`].
+    pub is_link_doubted: bool,
 }
 
 impl Pings {
@@ -301,18 +307,18 @@ impl Pings {
     }
 }
 
-/// One bit for each seat that [expects](super::walk::expected_members) a member to answer. Any other super has nobody
+/// One bit for each seat that [expects](super::walk::Contact::is_expected) a member to answer. Any other super has nobody
 /// to test its network with, so it does not contradict a super that was cut off.
 fn seats_with_expected_members(state: &State) -> u8 {
     let expected = state.queued().filter(|(_, member)| guard::is_expected(state, member, 1));
     expected.fold(0, |seats, (_, member)| seats | member.hot.last_pinged_by)
 }
 
-/// For each member, one bit for each seat that reported its silence as unconfirmed.
-fn unconfirmed_seats(partials: &[&PartialReport], positions: &PositionMap) -> Vec<u8> {
+/// For each member, one bit for each seat that reported any of the `wanted` facts.
+fn seats_with_fact(wanted: u16, partials: &[&PartialReport], positions: &PositionMap) -> Vec<u8> {
     let mut seats = vec![0; positions.len];
     for partial in partials {
-        for facts in partial.facts.iter().filter(|facts| facts.value & fact::UNCONFIRMED != 0) {
+        for facts in partial.facts.iter().filter(|facts| facts.value & wanted != 0) {
             if let Some(mask) = positions.to_current(facts.index).and_then(|at| seats.get_mut(at)) {
                 *mask |= bit(partial.seat);
             }

@@ -13,6 +13,7 @@
 //! Invariant: observations are valid only in their round and term. Messages with a lower term are dropped.
 
 pub mod draw;
+pub mod link;
 pub mod walk;
 
 pub mod facts;
@@ -122,6 +123,9 @@ pub mod fact {
     /// It is a [listed member](crate::members::list), so only its check counts. That is no observation, and has no name.
     /// Policies read it from an extra column.
     pub const LISTED: u16 = 2048;
+    /// Only in partial reports: the member was silent, and the super doubts its [link](super::link) to it, although it
+    /// reached others. The merge makes an excuse of it.
+    pub const LINK_DOUBTED: u16 = 4096;
 
     /// Names of the bits, in order.
     pub const NAMES: [&str; 11] = [

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::fixture::{node, row, sign};
 use super::leader::{LeaderRounds, LeaderStep, MergeInput};
 use super::opening::Availability;
-use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, expected_members, holdings_digest_after};
+use super::walk::{Carry, PingOut, Pong, Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use super::*;
 use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Fault, Slot};
@@ -356,7 +356,7 @@ impl Sim {
             was_cut_off: observer.availability.lost_followers(),
             spread_ms: 1_000,
             carry: core::mem::take(&mut observer.carry),
-            expected: expected_members(&self.state, &queue, Seat(seat as u8)),
+            contacts: contacts(&self.state, &queue, Seat(seat as u8), |_| None),
             holdings_digest: holdings_digest_after(&self.state, &open),
         });
         observer.walks.push_back(SimulatedWalk { walk, is_reported: false, streams: BTreeMap::new() });

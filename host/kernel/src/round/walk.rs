@@ -40,9 +40,10 @@ use alloc::vec::Vec;
 use control::ControlPing;
 pub use receive::{MessageResult, Pong};
 pub use shorten::SHORTENED_TIMEOUT_US;
-pub use start::{Carry, Timing, WalkStart, expected_members, holdings_digest_after};
+pub use start::{Carry, Contact, Timing, WalkStart, contacts, holdings_digest_after};
 
 use super::draw::{self, PlannedPing};
+use super::link::{AttemptId, Doubts, LinkTest};
 use super::{Bits, OpenRound};
 use crate::{Digest, NodeId, Seat};
 
@@ -78,8 +79,8 @@ struct ScheduledPing {
     state: PingState,
     /// When it was sent, or skipped because the member had no stream, µs. Never less than for the ping before.
     sent_us: u64,
-    /// When it was answered, µs; 0 = not answered.
-    answered_us: u64,
+    /// Its part in the test of the link; `None` unless the member is expected.
+    attempt: Option<AttemptId>,
     got_pong: bool,
     got_ping: bool,
     /// An answer came after the window.
@@ -98,7 +99,7 @@ impl ScheduledPing {
             nonce,
             state: PingState::Waiting,
             sent_us: 0,
-            answered_us: 0,
+            attempt: None,
             got_pong: false,
             got_ping: false,
             late: false,
@@ -110,6 +111,7 @@ impl ScheduledPing {
 /// What one super has observed of one member in this round.
 #[derive(Clone, Debug)]
 struct ObservedMember {
+    contact: Contact,
     /// Whether the member has a stream to this super.
     attached: bool,
     facts: u16,
@@ -146,8 +148,11 @@ pub struct Walk {
     judged: usize,
     /// For pings before this index, it is already decided whether control pings are needed.
     next_silence_check: usize,
-    controls: Vec<ControlPing>,
-    expected: Bits,
+    /// By nonce.
+    controls: BTreeMap<u64, ControlPing>,
+    sent_controls: usize,
+    link: LinkTest,
+    doubts: Doubts,
     holdings_digest: Option<Digest>,
     members: Vec<ObservedMember>,
     return_requests: Bits,
@@ -167,6 +172,7 @@ impl Walk {
         let WalkStart { open, queue, timing, secret, now_us, .. } = start;
         let mut members = vec![
             ObservedMember {
+                contact: Contact::default(),
                 attached: false,
                 facts: 0,
                 unsolicited: 0,
@@ -178,6 +184,13 @@ impl Walk {
             };
             queue.len()
         ];
+        let mut link = LinkTest::default();
+        for (position, (member, contact)) in (0..).zip(members.iter_mut().zip(start.contacts)) {
+            member.contact = contact;
+            if let Some(path) = contact.witnessed_path() {
+                link.add_witness(path, position);
+            }
+        }
         let drawn = draw::schedule(&secret, &open, queue.len(), timing.span_us(), timing.second_ping_bp);
         let schedule: Vec<ScheduledPing> = drawn.into_iter().map(ScheduledPing::new).collect();
         for (index, ping) in schedule.iter().enumerate() {
@@ -209,8 +222,10 @@ impl Walk {
             next: 0,
             judged: 0,
             next_silence_check: 0,
-            controls: Vec::new(),
-            expected: start.expected,
+            controls: BTreeMap::new(),
+            sent_controls: 0,
+            link,
+            doubts: Doubts::default(),
             holdings_digest: start.holdings_digest,
             members,
             return_requests: returns,
@@ -305,7 +320,8 @@ impl Walk {
         let last_us = self.start_us.saturating_add(self.timing.span_us()).saturating_add(void_lag_us);
         let upcoming = self.schedule.get_mut(self.next..).unwrap_or_default();
         for ping in upcoming.iter_mut().take_while(|ping| self.start_us.saturating_add(ping.at_us) <= now_us) {
-            let attached = self.members.get(ping.position as usize).is_some_and(|member| member.attached);
+            let member = self.members.get(ping.position as usize);
+            let attached = member.is_some_and(|member| member.attached);
             ping.sent_us = now_us;
             ping.state = match attached {
                 // This ping is so late that its window might end after the leader's deadline for the report.
@@ -319,6 +335,11 @@ impl Walk {
                 && let Some(node) = self.queue.get(ping.position as usize)
             {
                 pings.push(PingOut { node: *node, nonce: ping.nonce });
+            }
+            if ping.state != PingState::Void
+                && let Some(path) = member.and_then(|member| member.contact.witnessed_path())
+            {
+                ping.attempt = Some(self.link.note_attempt(path, ping.position, now_us, attached));
             }
             self.next += 1;
         }
@@ -352,6 +373,7 @@ impl Walk {
             return;
         }
         let since_us = now_us.saturating_sub(late_us);
+        self.link.note_delay(since_us.saturating_sub(self.timing.timeout_us));
         for ping in self.schedule.get_mut(..self.next).unwrap_or_default().iter_mut().rev() {
             if ping.sent_us.saturating_add(self.timing.timeout_us) < since_us {
                 break;

@@ -1,6 +1,6 @@
 //! Applies the ban policy's decisions, within the guardrails. See `protocol.md#guardrails`.
 //!
-//! Invariants: a suspect round can only end suspensions. A member that left, or whose standing an operator changed since
+//! Invariants: a suspect round can only improve standings. A member that left, or whose standing an operator changed since
 //! the last settlement, is not judged. Only the host begins and ends probation.
 //!
 //! When a guardrail postpones a ban, the policy normally requests it again in the next round, because it remembers the
@@ -38,7 +38,7 @@ impl<'a> Settlement<'a> {
     /// Applies the ban policy's decisions, within the guardrails.
     pub(crate) fn judge(&mut self, fx: &mut Effects) {
         if self.settle.report.guard_result.is_suspect() {
-            return self.judge_suspended(fx);
+            return self.judge_answers(fx);
         }
         self.count_probation();
         self.drop_answered_strikes(fx);

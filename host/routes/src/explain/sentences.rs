@@ -373,7 +373,7 @@ const fn exception_sentences(
             None,
         ),
         Exception::SuspectRound => {
-            (Some("The verdict had no effect, because a suspect round only ends suspensions."), None)
+            (Some("The verdict had no effect, because a suspect round only clears strikes and ends suspensions."), None)
         }
         Exception::PointsWithheld => {
             (None, Some("The policy's points were withheld, because the node ended the round suspended or banned."))

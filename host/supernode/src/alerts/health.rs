@@ -70,6 +70,8 @@ pub struct Health {
     pub exclusion: Option<String>,
     /// The number of members that find no place, and the alert about them.
     pub refused_members: Option<(usize, Alert)>,
+    /// One alert for each path of this super's link that is in doubt.
+    pub doubted_paths: Vec<Alert>,
     pub checks: CheckHealth,
     /// How far back history reaches; `None` until this super has a cluster and has measured its history.
     pub history: Option<Reach>,
@@ -197,6 +199,7 @@ impl Health {
             all.push(alert.about(slot));
         }
         all.extend(self.decision_alerts());
+        all.extend(self.doubted_paths.iter().cloned());
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
         all.extend(self.config_files.alerts());
         all.extend(self.checks.alerts.iter().cloned());

@@ -3,16 +3,20 @@
 //! A call of a component costs much more than one request or verdict, so both are made in batches.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::checks::exchange::{BATCH_BYTES, BATCH_CHECKS, Judged, Reply, Request, Seed, Transport};
+use kernel::checks::exchange::{BATCH_BYTES, BATCH_CHECKS, Request, Seed, Transport};
 use kernel::checks::filter::Filter;
-use kernel::checks::result::{CheckResult, HostReason, Verdict};
-use kernel::checks::service::Endpoint;
-use kernel::checks::walk::{DueCheck, TOLERATED_LAG_DIVISOR};
-use probe::{Exchange, Prober};
+use kernel::checks::result::{HostReason, Verdict};
+use kernel::checks::service::{Endpoint, Host};
+use kernel::checks::visit::{Conclusion, Visit, conclude};
+use kernel::checks::walk::{Control, DueCheck, TOLERATED_LAG_DIVISOR};
+use kernel::policies::decide::Fault;
+use kernel::round::link::AttemptId;
+use probe::{Prober, Timing};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -47,10 +51,14 @@ pub(super) struct Driver {
     clock_offsets_ms: Arc<dyn Fn() -> Vec<i64> + Send + Sync>,
     ended: Arc<Notify>,
     requests: PreparedRequests,
-    exchanges: JoinSet<(u32, Exchange, OpenExchange)>,
+    exchanges: JoinSet<(u32, Visit, OpenExchange)>,
+    /// Each ends with the time of its answer, if it gets one.
+    controls: JoinSet<(AttemptId, Option<u64>)>,
+    /// The last request over UDP. Controls repeat it, because UDP has no connection to try.
+    datagram: Option<(Seed, Request)>,
     waiting: WaitingReplies,
     /// At most one batch at a time.
-    judging: JoinSet<(Vec<Answered>, Judged)>,
+    judging: JoinSet<JudgedBatch>,
     /// Cancelled when this task ends, because a thread cannot be aborted.
     stopped: CancellationToken,
 }
@@ -66,13 +74,19 @@ struct PreparedRequests {
 /// A check that got a reply.
 struct Answered {
     position: u32,
-    duration_us: u32,
+    lookup_us: u32,
     at_us: u64,
+}
+
+struct JudgedBatch {
+    checks: Vec<Answered>,
+    conclusions: Vec<Conclusion>,
+    fault: Option<Fault>,
 }
 
 #[derive(Default)]
 struct WaitingReplies {
-    replies: VecDeque<(Answered, Reply)>,
+    replies: VecDeque<(Answered, Visit)>,
     bytes: usize,
 }
 
@@ -111,6 +125,8 @@ impl Driver {
             ended: job.ended,
             requests: PreparedRequests::default(),
             exchanges: JoinSet::new(),
+            controls: JoinSet::new(),
+            datagram: None,
             waiting: WaitingReplies::default(),
             judging: JoinSet::new(),
             stopped: CancellationToken::new(),
@@ -132,11 +148,14 @@ impl Driver {
             tokio::select! {
                 biased;
                 () = &mut timer => {}
-                Some(judged) = self.judging.join_next() => if let Ok((checks, judged)) = judged {
-                    self.record_batch(&checks, judged);
+                Some(judged) = self.judging.join_next() => if let Ok(batch) = judged {
+                    self.record_batch(batch);
                 },
-                Some(ended) = self.exchanges.join_next() => if let Ok((position, exchange, _open)) = ended {
-                    self.receive(position, exchange);
+                Some(ended) = self.exchanges.join_next() => if let Ok((position, visit, _open)) = ended {
+                    self.receive(position, visit);
+                },
+                Some(ended) = self.controls.join_next() => if let Ok((id, answered_us)) = ended {
+                    self.walk.with(|walk| walk.end_control(id, answered_us));
                 },
             }
             let now_us = self.walk.now_us();
@@ -144,8 +163,12 @@ impl Driver {
                 self.judge_batch();
             }
             if tick_us <= now_us {
-                let (due, next_us) = self.walk.with(|walk| (walk.tick(now_us), walk.next_due_us()));
+                let (due, controls, next_us) =
+                    self.walk.with(|walk| (walk.tick(now_us), walk.take_controls(), walk.next_due_us()));
                 tick_us = next_us.max(now_us + TICK_US.min(self.timeout_us / TOLERATED_LAG_DIVISOR / 2));
+                for control in controls {
+                    self.start_control(control);
+                }
                 self.begin(due).await;
             }
         }
@@ -173,7 +196,7 @@ impl Driver {
         };
         for (check, endpoint) in checks {
             if let Err(reason) = ready.and_then(|()| self.start_exchange(check, endpoint)) {
-                self.record(check.position, reason.into(), 0);
+                self.record_void(check.position, reason);
             }
         }
     }
@@ -209,24 +232,50 @@ impl Driver {
         let open = OpenExchange::within(self.concurrency, &self.in_flight).ok_or(HostReason::Busy)?;
         let (prober, filter, transport) = (self.prober.clone(), Arc::clone(&self.filter), self.transport);
         let timeout = Duration::from_micros(self.timeout_us);
+        let (is_on_request, end_us) = self.walk.with(|walk| (walk.is_on_request(), walk.end_us()));
+        let left = Duration::from_micros(end_us.saturating_sub(self.walk.now_us()));
+        let timing = if is_on_request { Timing::on_request(timeout) } else { Timing::in_round(timeout, left) };
+        if transport == Transport::Udp {
+            self.datagram = Some((check.seed, request.clone()));
+        }
         self.exchanges.spawn(async move {
-            let exchange = prober.exchange(transport, &endpoint, Some(&filter), check.seed, &request, timeout).await;
-            (check.position, exchange, open)
+            let visit = prober.visit(transport, &endpoint, Some(&filter), check.seed, &request, timing).await;
+            (check.position, visit, open)
         });
         Ok(())
     }
 
-    fn receive(&mut self, position: u32, Exchange { reply, duration_us, address }: Exchange) {
-        if let Some(address) = address {
-            self.walk.with(|walk| walk.note_address(position, address.ip()));
-        }
-        match reply {
-            Ok(reply) if self.waiting.bytes + reply.bytes() <= WAITING_BYTES => {
-                self.waiting.bytes += reply.bytes();
-                self.waiting.replies.push_back((Answered { position, duration_us, at_us: self.walk.now_us() }, reply));
-            }
-            Ok(_) => self.record(position, HostReason::Busy.into(), duration_us),
-            Err(verdict) => self.record(position, verdict, duration_us),
+    fn start_control(&mut self, Control { id, endpoint, deadline_us, .. }: Control) {
+        let (prober, filter, walk) = (self.prober.clone(), Arc::clone(&self.filter), self.walk.clone());
+        let datagram = self.datagram.clone();
+        let timeout = Duration::from_micros(deadline_us.saturating_sub(walk.now_us()));
+        self.controls.spawn(async move {
+            let is_answered = match (&endpoint.host, datagram) {
+                (Host::Name(_), _) => prober.resolves(&endpoint.lookup_name().unwrap_or_default(), timeout).await,
+                (Host::Ip(_), Some((seed, request))) => {
+                    let exchange =
+                        prober.exchange(Transport::Udp, &endpoint, Some(&filter), seed, &request, timeout).await;
+                    exchange.reply.err().is_none_or(|verdict| verdict.reason == HostReason::Refused.code())
+                }
+                (Host::Ip(ip), None) => match filter.permit(SocketAddr::new((*ip).into(), endpoint.service.port)) {
+                    Ok(address) => prober.reach(address, timeout).await,
+                    Err(_) => false,
+                },
+            };
+            (id, is_answered.then(|| walk.now_us()))
+        });
+    }
+
+    fn receive(&mut self, position: u32, visit: Visit) {
+        let lookup_us = visit.lookup_us;
+        if !visit.has_reply() {
+            let conclusion = visit.conclude(|_| Vec::new());
+            self.walk.with(|walk| walk.conclude(position, lookup_us, &conclusion));
+        } else if self.waiting.bytes + visit.bytes() <= WAITING_BYTES {
+            self.waiting.bytes += visit.bytes();
+            self.waiting.replies.push_back((Answered { position, lookup_us, at_us: self.walk.now_us() }, visit));
+        } else {
+            self.record_void(position, HostReason::Busy);
         }
     }
 
@@ -239,33 +288,45 @@ impl Driver {
 
     fn judge_batch(&mut self) {
         let Some(component) = self.component.clone() else { return };
-        let (mut checks, mut replies, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while replies.len() < BATCH_CHECKS
-            && let Some((check, reply)) =
-                self.waiting.replies.pop_front_if(|(_, reply)| bytes + reply.bytes() <= BATCH_BYTES)
+        let (mut checks, mut visits, mut bytes) = (Vec::new(), Vec::new(), 0);
+        // The replies of one visit alone can exceed a batch.
+        while visits.len() < BATCH_CHECKS
+            && let Some((check, visit)) =
+                self.waiting.replies.pop_front_if(|(_, visit)| bytes == 0 || bytes + visit.bytes() <= BATCH_BYTES)
         {
-            bytes += reply.bytes();
+            bytes += visit.bytes();
             checks.push(check);
-            replies.push(reply);
+            visits.push(visit);
         }
         self.waiting.bytes -= bytes;
         let (stopped, offsets_ms) = (self.stopped.clone(), Arc::clone(&self.clock_offsets_ms));
-        let judge = move || (checks, component.judge(&replies, &offsets_ms(), || !stopped.is_cancelled()));
-        self.judging.spawn_blocking(judge);
+        self.judging.spawn_blocking(move || {
+            let mut fault = None;
+            let conclusions = conclude(visits, |replies| {
+                let judged = component.judge(replies, &offsets_ms(), || !stopped.is_cancelled());
+                fault = fault.take().or(judged.fault);
+                judged.verdicts
+            });
+            JudgedBatch { checks, conclusions, fault }
+        });
     }
 
-    fn record_batch(&self, checks: &[Answered], judged: Judged) {
-        if let Some(fault) = judged.fault {
+    fn record_batch(&self, batch: JudgedBatch) {
+        if let Some(fault) = batch.fault {
             self.walk.with(|walk| walk.note_fault(fault));
         }
         // The clock may have been set during these exchanges.
-        let void = (self.is_clock_off)().then(|| HostReason::WrongClock.into());
-        for (check, verdict) in checks.iter().zip(judged.verdicts) {
-            self.record(check.position, void.unwrap_or(verdict), check.duration_us);
+        let is_clock_off = (self.is_clock_off)();
+        for (check, conclusion) in batch.checks.iter().zip(&batch.conclusions) {
+            if is_clock_off {
+                self.record_void(check.position, HostReason::WrongClock);
+            } else {
+                self.walk.with(|walk| walk.conclude(check.position, check.lookup_us, conclusion));
+            }
         }
     }
 
-    fn record(&self, position: u32, verdict: Verdict, duration_us: u32) {
-        self.walk.with(|walk| walk.record(position, CheckResult { verdict, duration_us }));
+    fn record_void(&self, position: u32, reason: HostReason) {
+        self.walk.with(|walk| walk.record(position, Verdict::from(reason).into()));
     }
 }

@@ -14,6 +14,7 @@ use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::policies::decide::{Fault, Policy, Slot};
 use kernel::round::OpenRound;
+use kernel::round::link::Doubts;
 use kernel::{RoundId, Term};
 use net::cluster_time::system_time_ms;
 use parking_lot::Mutex;
@@ -139,6 +140,10 @@ impl RunningChecks {
 
     /// Ends the checks at once. Those without a result are void, whatever their task is doing.
     pub fn finish(self) -> PartialChecks {
+        self.finish_with_doubts().0
+    }
+
+    pub(crate) fn finish_with_doubts(self) -> (PartialChecks, Doubts) {
         let now_us = self.walk.now_us();
         // The task may still run for a moment. It finds a walk without members, which is over.
         let walk = self.walk.with(|walk| {
@@ -146,7 +151,7 @@ impl RunningChecks {
             let empty = CheckWalk::new(walk.plan().clone(), &open, Arc::default(), Targets::default(), [0; 16], now_us);
             std::mem::replace(walk, empty)
         });
-        walk.finish(now_us, |node| self.streams.is_connected(node))
+        walk.finish_with_doubts(now_us, |node| self.streams.is_connected(node))
     }
 }
 

@@ -13,7 +13,7 @@ use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::members::Member;
 use kernel::policies::decide::Slot;
 use kernel::round::blame::ExcuseKind;
-use kernel::{RoundId, Seat, State};
+use kernel::{LogIndex, RoundId, Seat, State};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::{Label, Series};
@@ -25,6 +25,8 @@ use crate::metrics::gauge_value;
 pub(crate) const LASTING_ROUNDS: u32 = 2;
 /// A super has many void checks if they are at least its checks divided by this.
 const VOID_DIVISOR: usize = 4;
+/// Most nodes that one alert names.
+const NAMED_NODES: usize = 5;
 
 /// The alerts that a super can raise only after it has seen [`LASTING_ROUNDS`] rounds.
 pub(crate) const ROUND_ALERTS: [AlertCode; 6] = [
@@ -52,6 +54,8 @@ pub struct CheckHealth {
 #[derive(Debug, Default)]
 pub struct CheckWatch {
     round: RoundId,
+    /// The last check outside of rounds that `pool_members` includes.
+    spot_checked: Option<LogIndex>,
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
     problems: Vec<(Alert, u32)>,
@@ -64,6 +68,9 @@ impl CheckWatch {
             Some(checked) if checked.round != self.round => self.evaluate(state, checked),
             Some(_) => {}
             None => *self = Self::default(),
+        }
+        if mode != CheckMode::Off && self.spot_checked != state.meta.spot_checked {
+            self.note_spot_check(state);
         }
         let row = &state.slot(Slot::Check).row;
         let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
@@ -80,6 +87,13 @@ impl CheckWatch {
         CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts }
     }
 
+    fn note_spot_check(&mut self, state: &State) {
+        let pool_members = state.pool().len();
+        self.spot_checked = state.meta.spot_checked;
+        self.pool_members = Some(pool_members);
+        self.problems.retain(|(alert, _)| pool_members == 0 || alert.code != AlertCode::PoolEmpty.name());
+    }
+
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
         let (checks, pool_members) = (&checked.checks, state.pool().len());
         let merged: Vec<CheckOutcome> = (0..checked.queue.len()).map(|at| checks.outcome(at)).collect();
@@ -88,6 +102,10 @@ impl CheckWatch {
         for (seat, columns) in &checks.seats {
             problems.extend(many_void(state, checks, *seat, columns));
             problems.extend(disagreement(state, checked, *seat, columns));
+        }
+        // If every super has many void checks, their alerts say enough.
+        if problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count() < checks.seats.len() {
+            problems.extend(unjudged(state, checked, &merged));
         }
         problems.extend(common_cause(state, checked));
         problems.extend(faults(checks));
@@ -100,7 +118,13 @@ impl CheckWatch {
             (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
         };
         let problems = problems.into_iter().map(with_rounds).collect();
-        *self = Self { round: checked.round, members: Some(members), pool_members: Some(pool_members), problems };
+        *self = Self {
+            round: checked.round,
+            spot_checked: state.meta.spot_checked,
+            members: Some(members),
+            pool_members: Some(pool_members),
+            problems,
+        };
     }
 }
 
@@ -126,13 +150,47 @@ fn no_component(mode: CheckMode) -> Alert {
     )
 }
 
-fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
-    // Faults have their own alert, and a replacement is no trouble.
-    let has_cause = |verdict: &Verdict| {
-        let reason = HostReason::from_code(verdict.reason);
-        verdict.outcome == CheckOutcome::Unknown && !matches!(reason, Some(HostReason::Fault | HostReason::Replaced))
+/// Whether a check does not count. Faults have their own alert, and a replacement is no trouble.
+fn is_void(verdict: &Verdict) -> bool {
+    let reason = HostReason::from_code(verdict.reason);
+    verdict.outcome == CheckOutcome::Unknown && !matches!(reason, Some(HostReason::Fault | HostReason::Replaced))
+}
+
+/// The members that get no traffic because no super can judge them. They are not down, so nothing else reports them.
+fn unjudged(
+    state: &State,
+    CheckedRound { queue, checks, .. }: &CheckedRound,
+    merged: &[CheckOutcome],
+) -> Option<Alert> {
+    let mut names = Vec::new();
+    let mut verdicts = Vec::new();
+    for (at, (node, outcome)) in queue.iter().zip(merged).enumerate() {
+        if *outcome == CheckOutcome::Unknown
+            && let Some(result) = checks.result(at).filter(|result| is_void(&result.verdict))
+            && let Some(member) = state.members.get(node).filter(|member| !state.is_in_pool(member))
+        {
+            verdicts.push(result.verdict);
+            if names.len() < NAMED_NODES {
+                names.push(if member.profile.name.is_empty() { node.to_string() } else { member.profile.name.clone() });
+            }
+        }
+    }
+    let reason = reason_clause(state, checks, commonest(&verdicts)?);
+    let more = if verdicts.len() > names.len() {
+        format!(" and {} more", verdicts.len() - names.len())
+    } else {
+        String::new()
     };
-    let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(has_cause).collect();
+    let alert = AlertCode::ChecksVoid.alert(
+        format!("no super can judge the service of {}{more}{reason}", names.join(", ")),
+        "such a node gets neither traffic nor strikes. `pingward explain NODE` shows its checks; correct its address, or \
+         let a super reach it",
+    );
+    Some(alert.about("single nodes"))
+}
+
+fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+    let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(is_void).collect();
     let all = columns.results().count();
     // Without its secret a super checks nobody, even if few members have a service.
     let no_secret = void.iter().copied().find(|verdict| verdict.reason == HostReason::NoSecret.code());

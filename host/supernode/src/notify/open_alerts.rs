@@ -72,7 +72,8 @@ impl OpenAlerts {
             let code = AlertCode::parse(&open.code);
             let is_unknown = !is_up_to_date
                 || code == Some(AlertCode::NoRounds) && self.rounds_seen == 0
-                || code.is_some_and(|code| ROUND_ALERTS.contains(&code)) && self.rounds_seen <= LASTING_ROUNDS;
+                || code.is_some_and(|code| ROUND_ALERTS.contains(&code) || code == AlertCode::LinkDoubted)
+                    && self.rounds_seen <= LASTING_ROUNDS;
             if is_unknown || firing.iter().any(|alert| open.is(alert)) {
                 return true;
             }

@@ -137,6 +137,11 @@ impl FollowerLinks {
         self.links.get(node).filter(|link| link.stream == stream).map(|link| link.version)
     }
 
+    /// The address from which a node's stream comes.
+    pub fn ip(&self, node: &NodeId) -> Option<IpAddr> {
+        self.links.get(node).map(|link| link.ip)
+    }
+
     /// The longest lag of a node's stream while its pings were open.
     pub fn lag(&self, node: &NodeId) -> Option<Duration> {
         self.links.get(node).map(|link| link.out.lag().longest())

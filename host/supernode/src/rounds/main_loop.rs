@@ -36,6 +36,7 @@ use super::availability::{WaitingHello, WaitingRound};
 use super::follower_links::FollowerLinks;
 use super::peers::Peers;
 use super::walks::OpenWalk;
+use crate::alerts::LinkWatch;
 use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
@@ -79,6 +80,7 @@ pub struct SupernodeParts {
     pub streams: ConnectedFollowers,
     /// The members that found no place, published for other tasks.
     pub refused_members: RefusedMembers,
+    pub link_watch: LinkWatch,
     /// The ping order of the last settled round, published for other tasks.
     pub order: watch::Sender<PingOrder>,
     /// The early warnings, which followers receive with their status.
@@ -126,6 +128,7 @@ pub struct Supernode {
     /// Number of hellos that were refused because of that limit.
     pub(super) refused_when_full: u64,
     pub(super) refused_members: RefusedMembers,
+    pub(super) link_watch: LinkWatch,
     /// The followers that may be displaced; `None` until a hello needs a place after the last settlement.
     pub(super) spare_streams: Option<Vec<NodeId>>,
     /// Number of handshakes that the listener had rejected for load by the time of the last partial report.
@@ -258,6 +261,7 @@ impl Supernode {
             max_followers: parts.max_followers,
             refused_when_full: 0,
             refused_members: parts.refused_members,
+            link_watch: parts.link_watch,
             spare_streams: None,
             mailbox: parts.mailbox,
             super_messages: parts.super_messages,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kernel::round::OpenRound;
-use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
+use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use kernel::{NodeId, RoundId, Term};
 
 use crate::checks::RunningChecks;
@@ -57,12 +57,12 @@ impl Supernode {
             self.tasks.fail(format!("cannot generate the secret of a round: {error}"));
             return;
         }
-        let (cluster, timing, expected, holdings_digest) = self.group.read(|state| {
-            let expected = expected_members(state, &queue, row.seat);
+        let (cluster, timing, contacts, holdings_digest) = self.group.read(|state| {
+            let contacts = contacts(state, &queue, row.seat, |node| self.followers.ip(node).map(Into::into));
             (
                 state.meta.cluster.to_string(),
                 Timing::of(&state.meta.settings),
-                expected,
+                contacts,
                 holdings_digest_after(state, &open),
             )
         });
@@ -82,7 +82,7 @@ impl Supernode {
             was_cut_off: self.availability.lost_followers(),
             spread_ms: self.spread_ms(),
             carry: std::mem::take(&mut self.carry),
-            expected,
+            contacts,
             holdings_digest,
         });
         for (node, _) in self.followers.iter() {
@@ -128,7 +128,11 @@ impl Supernode {
                 member.is_some_and(|member| member.profile.address.as_deref() == Some(address))
             })
         });
-        partial.checks = open_walk.checks.take().map(RunningChecks::finish);
+        let (checks, doubts) = open_walk.checks.take().map(RunningChecks::finish_with_doubts).unzip();
+        let mut doubts = doubts.unwrap_or_default();
+        open_walk.walk.doubts().iter().for_each(|(path, state)| doubts.add(path, state));
+        self.link_watch.note_round(&doubts);
+        partial.checks = checks;
         if let Some(checks) = &partial.checks {
             self.metrics.checks.count(&checks.columns);
             if let Some(fault) = &checks.fault {

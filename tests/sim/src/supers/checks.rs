@@ -5,10 +5,10 @@ use std::sync::Arc;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
 use kernel::round::OpenRound;
+use kernel::round::link::AttemptId;
 use kernel::{NodeId, State};
 
 use crate::Micros;
-use crate::list::address_of;
 use crate::oracle::Exchange;
 use crate::raft::Id;
 use crate::world::World;
@@ -20,6 +20,9 @@ pub(super) struct ActiveChecks {
     open: OpenRound,
     /// The open exchanges: when each ends, the member's position, and the result.
     exchanges: Vec<(Micros, u32, Exchange)>,
+    /// The open controls: when each ends, and whether with an answer.
+    controls: Vec<(Micros, AttemptId, bool)>,
+    queue: Arc<[NodeId]>,
 }
 
 impl ActiveChecks {
@@ -32,11 +35,12 @@ impl ActiveChecks {
     ) -> Option<Self> {
         let plan = state.check_plan(open.round)?;
         let walk = CheckWalk::new(plan, open, queue.clone(), Targets::of(state, queue), secret, now_us);
-        Some(Self { walk, open: *open, exchanges: Vec::new() })
+        Some(Self { walk, open: *open, exchanges: Vec::new(), controls: Vec::new(), queue: queue.clone() })
     }
 
     pub(super) fn due_us(&self) -> Micros {
-        self.exchanges.iter().map(|(end_us, ..)| *end_us).fold(self.walk.next_due_us(), Micros::min)
+        let controls = self.controls.iter().map(|(end_us, ..)| *end_us);
+        self.exchanges.iter().map(|(end_us, ..)| *end_us).chain(controls).fold(self.walk.next_due_us(), Micros::min)
     }
 }
 
@@ -53,13 +57,16 @@ impl World {
                 let was_paused = end_us - Micros::from(exchange.result.duration_us) < resumed_us;
                 self.oracle.pool.record(Exchange { was_paused, ..exchange });
             }
+            for (end_us, control, is_answered) in checks.controls.extract_if(.., |(end_us, ..)| *end_us <= now_us) {
+                checks.walk.end_control(control, is_answered.then_some(end_us));
+            }
             for check in checks.walk.tick(now_us) {
                 let process = self.supers[usize::from(id)].process_ref().expect("it runs");
                 let source = process.attached.get(&check.node).map(|(from, _)| self.source(*from, id).into());
                 if let Some(target) = checks.walk.begin(check.position, source) {
                     let member = self.oracle.members[&check.node];
                     if self.is_row(member) {
-                        checks.walk.note_address(check.position, address_of(member));
+                        checks.walk.note_address(check.position, self.address_of(member));
                     }
                     let (host, plan) = (target.endpoint.host, checks.walk.plan());
                     let result = self.check_service(id, member, &host, plan, checks.open.round);
@@ -74,6 +81,12 @@ impl World {
                     };
                     checks.exchanges.push((now_us + Micros::from(result.duration_us), check.position, exchange));
                 }
+            }
+            for control in checks.walk.take_controls() {
+                let member = self.oracle.members[&checks.queue[control.position as usize]];
+                let delay_us = self.reach_service(id, member, control.id.path(), checks.walk.plan());
+                let answered_us = delay_us.map(|us| now_us + us).filter(|at_us| *at_us <= control.deadline_us);
+                checks.controls.push((answered_us.unwrap_or(control.deadline_us), control.id, answered_us.is_some()));
             }
         }
         self.supers[usize::from(id)].process_mut().expect("it runs").walks = walks;

@@ -6,7 +6,7 @@ use kernel::policies::decide::{Policy, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::merge::merge_without;
-use kernel::round::walk::{Timing, Walk, WalkStart, expected_members, holdings_digest_after};
+use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use kernel::round::{OpenRound, PartialReport, Presence, Report, fact};
 use wire::message::{Ping, ToFollower};
 
@@ -89,14 +89,17 @@ impl World {
         self.update_availability(id);
         let now_us = self.now_us;
         let node = self.supers[usize::from(id)].node;
-        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
+        let process = self.supers[usize::from(id)].process_ref().expect("it runs");
         let Some(seat) = process.seat(node).filter(|row| row.takes_part(&open)).map(|row| row.seat) else { return };
+        let contacts =
+            contacts(&process.state, &queue, seat, |node| Some(self.source(process.attached.get(node)?.0, id)));
+        let process = self.supers[usize::from(id)].process_mut().expect("it runs");
         let checks = ActiveChecks::start(&process.state, &open, &queue, start.1, now_us);
         let mut walk = Walk::new(WalkStart {
             cluster: process.state.meta.cluster.to_string(),
             open,
             seat,
-            expected: expected_members(&process.state, &queue, seat),
+            contacts,
             holdings_digest: holdings_digest_after(&process.state, &open),
             queue,
             timing: Timing::of(&process.state.meta.settings),

@@ -167,8 +167,8 @@ fn a_failure_at_other_supers_alone_is_excused_for_a_week() {
 }
 
 #[test]
-fn the_usual_age_of_the_others_does_not_excuse_a_stale_mirror() {
-    for usual in [0, 10, 15, 25] {
+fn healthy_ages_do_not_excuse_a_stale_mirror() {
+    for usual in [0, 10, 15, 18] {
         let mut world = World::with_checks("enforce", "ABCDE");
         world.measure_times();
         world.struck_by_ages([usual; 5]);
@@ -315,5 +315,41 @@ fn an_excuse_has_one_stored_number() {
     // Reports and the store's columns use the position, so a new excuse must be the last one.
     for kind in ExcuseKind::ALL {
         assert_eq!(minicbor::to_vec(kind).unwrap(), [kind.code()], "{kind}");
+    }
+}
+
+/// Settles a round in which the super doubts its link to A.
+fn doubt_link(world: &mut World, letters: &str) -> String {
+    let facts = vec![Indexed { index: 0, value: fact::LINK_DOUBTED }];
+    world.settle_partial(PartialReport { facts, ..checked(0, letters) });
+    summary(world)
+}
+
+#[test]
+fn a_doubted_link_excuses_only_its_follower_and_leaves_it_time_to_reconnect() {
+    let mut world = cluster("ABCD");
+    (0..4).for_each(|_| drop(world.check_round("pppp")));
+    assert_eq!(doubt_link(&mut world, "-mpp"), "not_seen doubtful cut_off");
+    assert_eq!(world.state.members[&node("B")].hot.strikes, 1);
+    for _ in 0..world.state.meta.settings.grace_rounds {
+        world.check_round("-ppp");
+        assert_eq!(summary(&world), "not_seen doubtful cut_off");
+    }
+    world.check_round("-ppp");
+    assert_eq!(summary(&world), "not_seen down -");
+}
+
+#[test]
+fn the_excuse_of_a_doubted_link_ends_after_a_week_or_with_the_operators_decision() {
+    for accepts in [false, true] {
+        let mut world = cluster("ABCD");
+        world.change_meta(|meta| meta.settings.interval_ms = MAX_EXCUSE_MS / 12);
+        for _ in 0..if accepts { RECENT_ANSWER_ROUNDS } else { 12 } {
+            assert_eq!(doubt_link(&mut world, "-ppp"), "not_seen doubtful cut_off");
+        }
+        if accepts {
+            world.operate("", Operation::AcceptRound).reply.unwrap();
+        }
+        assert_eq!(doubt_link(&mut world, "-ppp"), "not_seen down -");
     }
 }

@@ -148,6 +148,12 @@ impl Walk {
                 self.count_unsolicited(node, MessageResult::UnknownNonce)
             };
         };
+        if let Some(attempt) = ping.attempt {
+            self.link.note_answer(attempt, at_us);
+            if let Some(last_rtt_us) = member.contact.last_rtt_us {
+                self.link.note_alive(attempt.path(), ping.position, last_rtt_us.into());
+            }
+        }
         if at_us > ping.sent_us.saturating_add(timeout_us) {
             match ping.state {
                 // The late answer is not the member's fault, so it adds no fact. It still counts as unsolicited, so
@@ -168,7 +174,6 @@ impl Walk {
             return self.count_unsolicited(node, MessageResult::StaleNonce);
         }
         ping.state = PingState::Answered;
-        ping.answered_us = at_us;
         if is_pong {
             let rtt_us = at_us.saturating_sub(ping.sent_us).clamp(1, u64::from(u32::MAX)) as u32;
             member.rtt_us = if member.rtt_us == 0 { rtt_us } else { member.rtt_us.min(rtt_us) };

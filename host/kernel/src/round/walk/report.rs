@@ -3,9 +3,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::control::Silence;
 use super::{Carry, PingState, ScheduledPing, Walk};
 use crate::base::limits::REPORT_ADDRESSES;
+use crate::round::link::Doubts;
 use crate::round::{Bits, Indexed, PartialReport, fact, rtt_code};
 use crate::{FeatureLevel, NodeId};
 
@@ -37,11 +37,15 @@ impl Walk {
             holdings_digest: self.holdings_digest,
             checks: None,
         };
+        let link = self.link.results();
+        let mut doubts = Doubts::default();
         for (position, (member, node)) in self.members.iter().zip(self.queue.iter()).enumerate() {
             let at = position as u32;
-            let pings = member.pings.iter().flatten().filter_map(|index| self.schedule.get(*index as usize));
-            let (result, late) = combine_pings(pings);
-            let (result, unconfirmed) = self.check_silence(position as u32, result);
+            let (mut result, late) = combine_pings(self.pings_of(member));
+            // After a change of address, this super may still ping the member's dead stream.
+            if member.refused && matches!(result, PingState::Absent | PingState::Missed) {
+                result = PingState::Void;
+            }
             match result {
                 PingState::Answered => {
                     partial.pinged.set(position);
@@ -53,7 +57,7 @@ impl Walk {
             }
             let late = if late { fact::LATE } else { 0 };
             let rejected = if member.refused && result == PingState::Void { fact::REJECTED } else { 0 };
-            let facts = member.facts | late | rejected | if unconfirmed { fact::UNCONFIRMED } else { 0 };
+            let facts = member.facts | late | rejected | self.doubt_silence(member, result, &link, &mut doubts);
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }
@@ -65,6 +69,7 @@ impl Walk {
                 partial.addresses.push(Indexed { index: at, value: member.address.clone() });
             }
         }
+        self.doubts = doubts;
         self.limit_addresses(&mut partial.addresses);
         partial
     }
@@ -76,27 +81,6 @@ impl Walk {
             addresses.rotate_left(first as usize);
             addresses.truncate(REPORT_ADDRESSES);
             addresses.sort_unstable_by_key(|address| address.index);
-        }
-    }
-
-    /// Checks whether a member's silence may be this super's fault. Returns the corrected result, and whether the
-    /// silence is unconfirmed.
-    fn check_silence(&self, position: u32, result: PingState) -> (PingState, bool) {
-        let Some(member) = self.members.get(position as usize) else { return (result, false) };
-        // After a change of address, this super may still ping the member's dead stream.
-        if member.refused && matches!(result, PingState::Absent | PingState::Missed) {
-            return (PingState::Void, false);
-        }
-        let expected = self.is_expected(position);
-        if result != PingState::Missed && !(result == PingState::Absent && expected) {
-            return (result, false);
-        }
-        let pings = member.pings.iter().flatten().filter_map(|index| self.schedule.get(*index as usize));
-        let silences = pings.filter(|ping| ping.state == result).map(|ping| self.evaluate_silence(ping));
-        match silences.min() {
-            Some(Silence::Shared) => (result, true),
-            Some(Silence::Alone) => (result, expected),
-            Some(Silence::Confirmed) | None => (result, false),
         }
     }
 

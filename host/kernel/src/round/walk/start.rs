@@ -3,12 +3,14 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::round::OpenRound;
 use crate::round::guard::is_expected;
+use crate::round::link::Path;
 use crate::round::merge::bit;
-use crate::round::{Bits, OpenRound};
-use crate::{Digest, NodeId, Seat, Settings, State};
+use crate::{Digest, Ip, NodeId, Seat, Settings, State};
 
 /// The durations of a round that a walk needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,8 +77,8 @@ pub struct WalkStart {
     pub spread_ms: u64,
     /// Data that arrived after the previous walk's partial report ([`Walk::carry`](super::Walk::carry)).
     pub carry: Carry,
-    /// Members that are expected to answer this super: see [`expected_members`]. Empty = none.
-    pub expected: Bits,
+    /// One for each member of the queue: see [`contacts`].
+    pub contacts: Vec<Contact>,
     /// Digest of points, standings and wallets after the settlement of `open.base`: see [`holdings_digest_after`].
     pub holdings_digest: Option<Digest>,
 }
@@ -90,18 +92,38 @@ pub struct Carry {
     pub refused: u32,
 }
 
-/// Members that are expected to answer the super on this seat. They were up in the last trusted round in which they
-/// could be observed, and this super was among those that pinged them last.
-pub fn expected_members(state: &State, queue: &[NodeId], seat: Seat) -> Bits {
-    let mut expected = Bits::zeros(queue.len());
-    for (position, node) in queue.iter().enumerate() {
-        let Some(member) = state.members.get(node) else { continue };
-        // A round may open before the round before it is settled.
-        if is_expected(state, member, 2) && member.hot.last_pinged_by & bit(seat) != 0 {
-            expected.set(position);
-        }
+/// How a super reaches a member with pings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Contact {
+    /// `None` for a listed member.
+    pub path: Option<Path>,
+    /// Whether it was up in the last trusted round in which it could be observed, and this super was among those that
+    /// pinged it last.
+    pub is_expected: bool,
+    /// Its round trip in the last settled round, µs; `None` unless only this super can have measured that.
+    pub last_rtt_us: Option<u32>,
+}
+
+impl Contact {
+    pub(super) const fn witnessed_path(self) -> Option<Path> {
+        if self.is_expected { self.path } else { None }
     }
-    expected
+}
+
+/// The contacts of the super on a seat. `source` gives the address of a member's stream to that super, which can have
+/// another family than the member's last hello.
+pub fn contacts(state: &State, queue: &[NodeId], seat: Seat, source: impl Fn(&NodeId) -> Option<Ip>) -> Vec<Contact> {
+    let contact = |node| {
+        let member = state.members.get(node).filter(|member| !member.is_listed())?;
+        let hot = &member.hot;
+        Some(Contact {
+            path: Some(Path::of(source(node).unwrap_or_else(|| member.profile.ip))),
+            // A round may open before the round before it is settled.
+            is_expected: is_expected(state, member, 2) && seat.is_in(hot.last_pinged_by),
+            last_rtt_us: if hot.rtt_us > 0 && hot.last_pinged_by == bit(seat) { Some(hot.rtt_us) } else { None },
+        })
+    };
+    queue.iter().map(|node| contact(node).unwrap_or_default()).collect()
 }
 
 /// The digest of points, standings and wallets after the settlement of a round's base. `None` if a later settlement is

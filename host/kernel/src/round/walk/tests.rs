@@ -6,6 +6,8 @@ use crate::base::limits::{UNSOLICITED_MESSAGES, VOID_LAG_DIVISOR};
 use crate::round::{Indexed, PartialReport, draw, fact};
 use crate::{ProtocolVersion, RoundId, Term};
 
+mod controls;
+
 const INTERVAL_US: u64 = 1_000_000;
 const TIMEOUT_US: u64 = 250_000;
 const LATE_US: u64 = TIMEOUT_US / VOID_LAG_DIVISOR;
@@ -32,7 +34,7 @@ fn start(len: u8, secret: u8, second_ping_bp: u64) -> WalkStart {
         was_cut_off: false,
         spread_ms: 1_000,
         carry: Carry::default(),
-        expected: Bits::default(),
+        contacts: Vec::new(),
         holdings_digest: None,
     }
 }
@@ -629,63 +631,5 @@ proptest! {
         prop_assert!(result_letters(&partial).chars().all(|c| c == 's' || c == 'v'), "{}", result_letters(&partial));
         prop_assert!(partial.facts.is_empty(), "{:?}", partial.facts);
         prop_assert!(pause_us > LATE_US || !result_letters(&partial).contains('v'));
-    }
-}
-
-/// A walk in which all members were up and attached here before.
-fn walk_with_expected_members(len: u8) -> Walk {
-    let mut expected = Bits::zeros(len.into());
-    (0..len.into()).for_each(|position| expected.set(position));
-    let mut walk = Walk::new(WalkStart { expected, ..start(len, 1, 0) });
-    queue(len).iter().for_each(|node| walk.attach(node));
-    walk
-}
-
-#[test]
-fn others_are_pinged_when_a_member_is_silent_and_their_answers_confirm_it() {
-    for (answer, unconfirmed) in [(true, false), (false, true)] {
-        let (mut walk, mut pings) = (walk_with_expected_members(3), 0);
-        let silent = NodeId([0; 32]);
-        run(&mut walk, |walk, ping, at_us| {
-            pings += 1;
-            // The others always answer in their own turns, but answer control pings only in the first of the two runs.
-            let is_turn = walk.schedule.iter().any(|scheduled| scheduled.nonce == ping.nonce);
-            if ping.node != silent && (is_turn || answer) {
-                let result = walk.receive_pong(&ping.node, &pong(ping.nonce), at_us + 800);
-                assert_eq!(result, if is_turn { MessageResult::Accepted } else { MessageResult::Noted });
-            }
-        });
-        assert_eq!(pings, 3 + 2, "two others are pinged");
-        let partial = walk.build_partial(|_, _| false);
-        assert_eq!(
-            (result_letters(&partial), facts(&partial, 0)),
-            ("mss".into(), if unconfirmed { fact::UNCONFIRMED } else { 0 })
-        );
-        assert!(!walk.lost_followers());
-    }
-}
-
-#[test]
-fn the_silence_of_a_member_that_was_gone_before_is_unconfirmed_while_the_others_are_silent() {
-    let mut expected = Bits::zeros(3);
-    expected.set(1);
-    expected.set(2);
-    let mut walk = Walk::new(WalkStart { expected, ..start(3, 1, 0) });
-    queue(3).iter().for_each(|node| walk.attach(node));
-    run(&mut walk, |_, _, _| {});
-    let partial = walk.build_partial(|_, _| false);
-    assert_eq!((result_letters(&partial), facts(&partial, 0)), ("mmm".into(), fact::UNCONFIRMED));
-    assert!(walk.lost_followers());
-}
-
-#[test]
-fn the_silence_of_a_member_that_was_refused_does_not_count() {
-    for (has_dead_stream, letters) in [(false, "av"), (true, "mv")] {
-        let mut walk = walk_with_expected_members(2);
-        queue(2).iter().filter(|_| !has_dead_stream).for_each(|node| walk.detach(node));
-        walk.excuse_member(&NodeId([1; 32]));
-        run(&mut walk, |_, _, _| {});
-        let partial = walk.build_partial(|_, _| false);
-        assert_eq!((result_letters(&partial), facts(&partial, 1)), (letters.into(), fact::REJECTED));
     }
 }

@@ -1,8 +1,8 @@
-//! Ends suspensions in suspect rounds. See `protocol.md#guard`.
+//! Ends suspensions and series of misses in suspect rounds. See `protocol.md#guard`.
 //!
 //! A suspect round casts doubt on silence, but not on an answer. Rounds can stay suspect until an operator acts, and a
-//! suspended member that answers must not stay unpaid for that long. The ban policy decides whether the answer ends the
-//! suspension, because many policies need more than one answer.
+//! suspended member that answers must not stay unpaid for that long. Nor are misses "in a row" if the member answered
+//! between them. The ban policy decides what the answer ends, because many policies need more than one answer.
 //!
 //! Invariant: in a suspect round no member gets a strike or a worse standing.
 
@@ -17,7 +17,7 @@ use crate::{Effects, FeatureLevel, Standing, State};
 
 impl State {
     /// Whether the ban policy is called for the report of the next round. In a suspect round it is called only if a
-    /// suspended member has answered.
+    /// member that is suspended or has strikes has answered.
     pub(crate) fn calls_ban_policy(&self, report: &Report) -> bool {
         if !report.guard_result.is_suspect() {
             return true;
@@ -26,15 +26,18 @@ impl State {
             return false;
         }
         let mut members = self.queued().map(|(_, member)| member).enumerate();
-        members.any(|(at, member)| is_suspended_and_up(member, report.presence(at)))
+        members.any(|(at, member)| can_recover(member, report.presence(at), self.meta.level))
     }
 }
 
 impl Settlement<'_> {
-    /// Applies the ban policy's decisions about suspended members that answered, except for bans and new strikes.
-    pub(super) fn judge_suspended(&mut self, fx: &mut Effects) {
+    /// Applies the ban policy's decisions about members that [can recover](can_recover), except for penalties.
+    pub(super) fn judge_answers(&mut self, fx: &mut Effects) {
         if self.meta.level < FeatureLevel::FIVE {
             return;
+        }
+        if self.meta.level >= FeatureLevel::EIGHT {
+            self.drop_answered_strikes(fx);
         }
         let answer = match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
             Ok(Some(answer)) => answer,
@@ -46,15 +49,15 @@ impl Settlement<'_> {
         for (at, (request, strikes)) in requests.into_iter().zip(&answer.columns.strikes).enumerate() {
             let Some((_, member)) = self.rows.get(at) else { continue };
             let number = member.profile.summary().number;
-            let is_penalty = request.standing == Some(Standing::Banned) || *strikes > member.hot.strikes;
-            if is_suspended_and_up(member, member.hot.presence)
+            let is_penalty = is_worse(request.standing, member.hot.standing) || *strikes > member.hot.strikes;
+            if can_recover(member, member.hot.presence, self.meta.level)
                 && !is_penalty
                 && let Some(decision) = self.decide_standing(at, request, &answer, Ruling::Allowed)
             {
                 self.apply_decision(at, &decision, fx);
                 judged.insert(number);
             } else if let Some((_, member)) = self.rows.get(at) {
-                if is_suspended_and_up(member, member.hot.presence) && !is_penalty {
+                if can_recover(member, member.hot.presence, self.meta.level) && !is_penalty {
                     self.record.note_unjudged(member);
                 } else {
                     self.record.note_ignored(member, request.standing, request.pending, *strikes);
@@ -67,8 +70,20 @@ impl Settlement<'_> {
     }
 }
 
-fn is_suspended_and_up(member: &Member, presence: Presence) -> bool {
-    member.hot.standing == Standing::Suspended && presence == Presence::Up
+/// Whether a member has answered, and has something that an answer can end.
+fn can_recover(member: &Member, presence: Presence, level: FeatureLevel) -> bool {
+    let hot = &member.hot;
+    let has_misses = level >= FeatureLevel::EIGHT && (hot.strikes > 0 || hot.standing == Standing::Warned);
+    presence == Presence::Up && (hot.standing == Standing::Suspended || has_misses)
+}
+
+fn is_worse(requested: Option<Standing>, current: Standing) -> bool {
+    match requested {
+        Some(Standing::Banned) => true,
+        Some(Standing::Suspended) => current != Standing::Suspended,
+        Some(Standing::Warned) => current == Standing::Good,
+        Some(Standing::Good | Standing::Probation) | None => false,
+    }
 }
 
 #[cfg(test)]
@@ -79,6 +94,22 @@ mod tests {
     use crate::round::cause;
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::{Command, Settings};
+
+    #[test]
+    fn an_answer_in_a_suspect_round_ends_a_series_of_misses() {
+        for (level, strikes) in [(FeatureLevel::SEVEN, [2, 2]), (FeatureLevel::NEWEST, [1, 2])] {
+            let mut world = World::at_level(level, Settings::default(), &["strikes"]);
+            for name in ["A", "B"] {
+                world.apply(Command::Join(world.join(name))).reply.unwrap();
+            }
+            world.settle(&SimulatedRound::default());
+            let both_miss = SimulatedRound { down: [node("A"), node("B")].into(), ..SimulatedRound::default() };
+            world.settle(&both_miss);
+            world.settle(&SimulatedRound { down: [node("B")].into(), causes: cause::LAG, ..SimulatedRound::default() });
+            world.settle(&both_miss);
+            assert_eq!(["A", "B"].map(|name| world.state.members[&node(name)].hot.strikes), strikes);
+        }
+    }
 
     #[test]
     fn the_ban_policy_sees_only_the_answers_of_a_suspect_round_and_only_if_a_suspended_member_answered() {

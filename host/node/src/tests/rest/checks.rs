@@ -100,6 +100,7 @@ impl Rig {
                 confirmed,
                 fault: None,
                 excused: Bits::zeros(len),
+                doubted: None,
                 level: state.meta.level,
             }));
             for (at, excuse) in excuses {

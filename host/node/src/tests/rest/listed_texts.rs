@@ -82,6 +82,7 @@ pub(super) async fn settle(rig: &mut Rig, failing: &[&str]) {
                 confirmed,
                 fault: None,
                 excused: Bits::zeros(len),
+                doubted: None,
                 level: state.meta.level,
             })
         });

@@ -146,3 +146,20 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         assert_eq!(common_cause(&state, &checked).is_some(), is_alert, "{kind} with {cause:?}");
     }
 }
+
+#[test]
+fn a_single_node_that_no_super_can_judge_is_an_alert() {
+    let mut state = TestCluster::new(Settings::default(), 9).state;
+    state.meta.settings.set("checks.mode", "observe").unwrap();
+    let mut columns = CheckColumns::unchecked(9);
+    (1..9).for_each(|at| columns.set(at, PASSED.into()));
+    columns.set(0, Verdict::from(HostReason::NoRoute).into());
+    let (mut watch, mut alerts) = (CheckWatch::default(), Vec::new());
+    for number in [1, 2] {
+        let mut checked = round(&state, number, &[]);
+        checked.checks.seats.push((Seat(0), columns.clone()));
+        alerts = watch.update(&state, Some(&checked)).alerts;
+    }
+    let summary = &alerts.iter().find(|alert| alert.code == "checks_void").unwrap().summary;
+    assert!(summary.starts_with("no super can judge") && summary.ends_with("no route to the address"), "{summary}");
+}

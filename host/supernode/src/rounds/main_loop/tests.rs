@@ -71,6 +71,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         group: group.clone(),
         streams,
         refused_members: RefusedMembers::default(),
+        link_watch: LinkWatch::default(),
         events: Events::new(1),
         order: watch::channel(PingOrder::default()).0,
         gate: Gate::new(Limits::GRPC, Counter::default()),

@@ -1,7 +1,7 @@
 use super::*;
+use crate::round::OpenRound;
 use crate::round::fixture::state;
 use crate::round::walk::{Carry, MessageResult, PingOut, Pong, WalkStart};
-use crate::round::{Bits, OpenRound};
 use crate::{NodeId, ProtocolVersion, RoundId, Seat, Settings, Term};
 
 const HOUR_US: u64 = 3_600_000_000;
@@ -28,7 +28,7 @@ fn walk(timing: Timing) -> Walk {
         was_cut_off: false,
         spread_ms: 1_000,
         carry: Carry::default(),
-        expected: Bits::default(),
+        contacts: Vec::new(),
         holdings_digest: None,
     });
     queue.iter().for_each(|node| walk.attach(node));
