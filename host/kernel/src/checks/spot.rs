@@ -243,11 +243,14 @@ impl State {
             CheckOutcome::Passed => true,
             // Its reason is better than no result, but replaces none.
             CheckOutcome::Unknown => member.stored_spot_check().is_none() && self.needs_spot_check(member),
+            CheckOutcome::Failed if !self.is_in_pool(member) => true,
             // One check can show neither a common cause nor a bad route, so these cases are left to the rounds.
-            CheckOutcome::Failed => member.profile.place().is_none_or(|place| {
+            CheckOutcome::Failed => {
+                let is_shared = member.profile.place().is_some_and(|place| place.is_old);
+                let has_passed_here = member.hot.passed_by == 0 || spot.seat.is_in(member.hot.passed_by);
                 let has_others = self.members.iter().any(|(key, other)| key != node && self.is_in_pool(other));
-                !place.is_old && spot.seat.is_in(member.hot.passed_by) && has_others
-            }),
+                !is_shared && has_passed_here && has_others && !spot.result.verdict.is_silence()
+            }
         }
     }
 

@@ -156,9 +156,10 @@ fn a_pass_ends_the_wait_after_a_relapse() {
 }
 
 #[test]
-fn neither_a_shared_failure_nor_a_void_check_nor_the_last_failure_takes_a_place() {
+fn a_void_check_a_silence_a_shared_failure_and_the_last_failure_take_no_place() {
     let mut world = with_followers();
     assert!(!check(&mut world, node("A"), HostReason::NoRoute.into()));
+    assert!(!check(&mut world, node("A"), HostReason::Timeout.into()));
     for member in ["A", "B", "C", "D", "E"] {
         check(&mut world, node(member), NOT_FOUND);
     }
