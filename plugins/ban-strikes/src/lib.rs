@@ -1,6 +1,7 @@
 //! The default ban policy: each miss in a row is a strike, and an answer clears all strikes.
 //!
-//! Config: `warn` (2), `suspend` (3), `ban` (5): strikes that cause this standing; `ban_rounds` (60): length of a ban.
+//! Config: `warn` (2), `suspend` (3), `ban` (5): strikes that cause this standing; `ban_rounds`: length of a ban.
+//! Without `ban_rounds`, a ban lasts 60 rounds, but at most an hour.
 //!
 //! - An unknown presence, a suspect round or a miss during declared maintenance changes nothing.
 //! - After a ban, a member starts without strikes. It is on probation, and the host supervises it.
@@ -9,13 +10,17 @@ use pingward_sdk::{
     About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Round, Row, Standing, Verdict, reasons,
 };
 
+const DEFAULT_BAN_ROUNDS: u32 = 60;
+const HOUR_MS: u64 = 3_600_000;
+
 /// The policy with its config.
 #[derive(Clone, Copy, Debug)]
 pub struct Strikes {
     warn: u16,
     suspend: u16,
     ban: u16,
-    ban_rounds: u32,
+    /// `None` if the config leaves it out.
+    ban_rounds: Option<u32>,
 }
 
 reasons! {
@@ -24,23 +29,38 @@ reasons! {
         Missed: "missed a round",
         Warned: format!("warned after {} misses in a row", rule.warn),
         Suspended: format!("suspended after {} misses in a row; the next answer ends it", rule.suspend),
-        Banned: format!("banned for {} rounds after {} misses in a row", rule.ban_rounds, rule.ban),
+        Banned: format!(
+            "banned for {} rounds after {} misses in a row",
+            rule.ban_rounds.unwrap_or(DEFAULT_BAN_ROUNDS),
+            rule.ban
+        ),
         Unknown: "was not observed: nothing moves",
         Maintenance: "missed under declared maintenance: nothing moves",
         Answered: "answered again: strikes are zero",
+        BannedForAnHour: format!("banned for an hour after {} misses in a row", rule.ban),
     }
 }
 
 impl Strikes {
+    /// The length of a ban in rounds, and the reason that names it.
+    fn ban_length(&self, round: &Round) -> (u32, Why) {
+        let hour_rounds = HOUR_MS.div_ceil(round.interval_ms.max(1)) as u32;
+        match self.ban_rounds {
+            Some(rounds) => (rounds, Why::Banned),
+            None if hour_rounds < DEFAULT_BAN_ROUNDS => (hour_rounds, Why::BannedForAnHour),
+            None => (DEFAULT_BAN_ROUNDS, Why::Banned),
+        }
+    }
+
     /// The decision on a member after a round.
     #[inline]
-    fn judge_one(&self, suspect: bool, row: &Row) -> Verdict {
+    fn judge_one(&self, round: &Round, row: &Row) -> Verdict {
         let before = self.strikes_before(row);
         match row.presence {
-            Presence::Unknown => self.unmoved(row, before, Why::Unknown),
-            Presence::Down if suspect => self.unmoved(row, before, Why::Unknown),
-            Presence::Down if row.in_maintenance() => self.unmoved(row, before, Why::Maintenance),
-            Presence::Down => self.missed(before.saturating_add(1)),
+            Presence::Unknown => self.unmoved(round, row, before, Why::Unknown),
+            Presence::Down if round.suspect => self.unmoved(round, row, before, Why::Unknown),
+            Presence::Down if row.in_maintenance() => self.unmoved(round, row, before, Why::Maintenance),
+            Presence::Down => self.missed(round, before.saturating_add(1)),
             Presence::Up => {
                 let reason = (before > 0).then_some(Why::Answered);
                 Verdict::new(Standing::Good).because(reason)
@@ -61,19 +81,20 @@ impl Strikes {
     }
 
     #[inline]
-    fn unmoved(&self, row: &Row, strikes: u16, why: Why) -> Verdict {
+    fn unmoved(&self, round: &Round, row: &Row, strikes: u16, why: Why) -> Verdict {
         let until = match row.standing {
             Standing::Suspended => 1,
-            Standing::Banned => self.ban_rounds,
+            Standing::Banned => self.ban_length(round).0,
             Standing::Good | Standing::Warned | Standing::Probation => 0,
         };
         Verdict::new(row.standing).strikes(strikes).until(until).because(why)
     }
 
     #[inline]
-    fn missed(&self, strikes: u16) -> Verdict {
+    fn missed(&self, round: &Round, strikes: u16) -> Verdict {
         let (standing, until, why) = if strikes >= self.ban {
-            (Standing::Banned, self.ban_rounds, Why::Banned)
+            let (rounds, why) = self.ban_length(round);
+            (Standing::Banned, rounds, why)
         } else if strikes >= self.suspend {
             // The next answer ends the suspension.
             (Standing::Suspended, 1, Why::Suspended)
@@ -90,7 +111,7 @@ impl Policy for Strikes {
     fn configure(config: &mut Config) -> Result<Self, String> {
         let mut strikes = |key, default| config.integer(key, default, 1..=10_000).map(|value| value as u16);
         let (warn, suspend, ban) = (strikes("warn", 2)?, strikes("suspend", 3)?, strikes("ban", 5)?);
-        let ban_rounds = config.integer("ban_rounds", 60, 1..=100_000_000)? as u32;
+        let ban_rounds = Some(config.integer("ban_rounds", 0, 1..=100_000_000)? as u32).filter(|rounds| *rounds > 0);
         if warn > suspend {
             return Err(format!("`warn` ({warn}) is above `suspend` ({suspend}); nobody would be warned in time"));
         }
@@ -107,7 +128,7 @@ impl Policy for Strikes {
 
 impl BanPolicy for Strikes {
     fn judge(&self, round: &Round, members: &Members<'_>, _memory: &mut Memory) -> Result<Judgement, String> {
-        Ok(Judgement::each(members, |row| self.judge_one(round.suspect, &row)))
+        Ok(Judgement::each(members, |row| self.judge_one(round, &row)))
     }
 }
 
@@ -146,6 +167,21 @@ mod tests {
     fn misses_in_a_row_warn_suspend_and_ban() {
         let cluster = check(GOOD, 0, "-----", &[GOOD, WARNED, SUSPENDED, SUSPENDED, BANNED]);
         assert_eq!((cluster.members.strikes[0], cluster.until[0], cluster.reasons[0]), (5, 60, Why::Banned.into()));
+    }
+
+    #[test]
+    fn long_rounds_shorten_only_the_default_ban() {
+        for (config, interval_ms, rounds, why) in [
+            ("{}", 60_000, 60, Why::Banned),
+            ("{}", 900_000, 4, Why::BannedForAnHour),
+            ("{}", HOUR_MS, 1, Why::BannedForAnHour),
+            (r#"{"ban_rounds":60}"#, HOUR_MS, 60, Why::Banned),
+        ] {
+            let mut cluster = Cluster::new(1);
+            cluster.round.interval_ms = interval_ms;
+            (0..5).for_each(|_| cluster.judge::<Strikes>(config, "-").unwrap());
+            assert_eq!((cluster.until[0], cluster.reasons[0]), (rounds, why.into()), "{config} {interval_ms}");
+        }
     }
 
     #[test]
