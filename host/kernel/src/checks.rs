@@ -6,6 +6,9 @@
 //! them. [`failure`] remembers a service's failed checks, and [`common_cause`] whether other services share them. The
 //! [`pool`] lists the endpoints that serve best, and [`damping`] keeps flapping ones out.
 //!
+//! One check is a [`visit`] to every address of a service. At each, it goes from [`hop`] to hop as far as the component's
+//! [`instructions`] allow.
+//!
 //! Invariants: a super's own trouble is never a member's failure. No bytes of a reply leave the super that read them.
 //!
 //! Not here: sockets, and the engine that runs the component.
@@ -18,19 +21,25 @@ use crate::policies::PolicyRow;
 use crate::policies::decide::Slot;
 use crate::{FeatureLevel, State};
 
+pub(crate) mod addresses;
 pub mod common_cause;
 pub mod damping;
 pub mod exchange;
 pub mod failure;
 pub mod filter;
 pub(crate) mod finding;
+pub mod hop;
+pub mod instructions;
+pub mod ipv6;
 pub mod pool;
 pub mod report;
 pub mod result;
 pub mod secret;
 pub mod service;
 mod settle;
+pub mod spot;
 pub mod target;
+pub mod visit;
 pub mod walk;
 
 #[cfg(test)]

@@ -5,13 +5,14 @@ use std::io::{self, ErrorKind};
 use std::pin::pin;
 
 use bytes::Bytes;
-use http::header::{ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, USER_AGENT};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HOST, TRANSFER_ENCODING, USER_AGENT};
 use http::uri::PathAndQuery;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
 use kernel::checks::exchange::{Reply, Request, Transport};
+use kernel::checks::hop::Hop;
 use kernel::checks::result::HostReason;
 use kernel::checks::service::Endpoint;
 
@@ -26,14 +27,14 @@ pub(crate) const MAX_HEADERS: usize = 256;
 
 pub(crate) const AGENT: &str = concat!("pingward/", env!("CARGO_PKG_VERSION"));
 
+/// `request` is that of the hop, with the secret.
 pub(crate) async fn exchange(
     connection: Box<dyn Connection>,
-    transport: Transport,
-    endpoint: &Endpoint,
+    hop: &Hop,
     request: &Request,
     agent: &str,
 ) -> Result<Reply, HostReason> {
-    let message = build_message(transport, endpoint, request, agent).map_err(|_| HostReason::Fault)?;
+    let message = build_message(hop.transport, &hop.endpoint, request, agent).map_err(|_| HostReason::Fault)?;
     let mut builder = Builder::new();
     builder.max_header_size(HEAD_BYTES).max_buf_size(2 * HEAD_BYTES).max_headers(MAX_HEADERS);
     // Browsers and curl accept these flaws. They endanger only proxies, and connections that carry a further request.
@@ -46,7 +47,8 @@ pub(crate) async fn exchange(
     let response = sender.send_request(message);
     let mut reading = pin!(async {
         let response = response.await.map_err(|error| reason(&error))?;
-        read_response(response, request.reply_bytes as usize, stopwatch).await
+        let limit = if hop.redirects.apply_to(response.status().as_u16()) { 0 } else { request.reply_bytes };
+        read_response(response, limit as usize, stopwatch).await
     });
     // The driver runs in this task, so that the connection ends when the caller's deadline drops this future.
     let ended = tokio::select! {
@@ -64,7 +66,7 @@ fn build_message(
     agent: &str,
 ) -> Result<http::Request<Full<Bytes>>, http::Error> {
     // The library refuses a quotation mark in a query.
-    let path = format!("{}{}", endpoint.service.path, request.path.replace('"', "%22"));
+    let path = request.path.replace('"', "%22");
     let mut message = http::Request::builder()
         .method(request.method.as_str())
         .uri(PathAndQuery::try_from(path)?)
@@ -74,8 +76,11 @@ fn build_message(
     if request.method == "POST" || !request.body.is_empty() {
         message = message.header(CONTENT_LENGTH, request.body.len());
     }
-    if !request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(USER_AGENT.as_str())) {
-        message = message.header(USER_AGENT, agent);
+    // Some firewalls of web servers refuse a request without these headers.
+    for (usual, value) in [(ACCEPT, "*/*"), (USER_AGENT, agent)] {
+        if !request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(usual.as_str())) {
+            message = message.header(usual, value);
+        }
     }
     for (name, value) in &request.headers {
         message = message.header(name, value);

@@ -1,13 +1,15 @@
-//! Carries one exchange of a check over HTTP/1.1, HTTPS, TCP, TLS or UDP. Start at [`Prober::exchange`].
+//! Carries one check over HTTP/1.1, HTTPS, TCP, TLS or UDP. Start at [`Prober::visit`].
 //!
-//! Invariants: the filter tests the very address that is dialled. A service cannot make an exchange exceed its time limit,
-//! or read without end. Once a name is resolved, an error is unknown only if this machine caused it.
+//! Invariants: the filter tests the very address that is dialled, also after a redirect. A service cannot make a check
+//! exceed its time limit, or read without end. Lookups do not count against that limit.
 //!
 //! Not here: which endpoint is checked and when, and the judgement of a reply. `kernel::checks` has those rules.
 #![forbid(unsafe_code)]
 
+mod attempt;
 mod errors;
 mod http1;
+mod names;
 mod resolver;
 mod stream;
 mod tls;
@@ -20,25 +22,50 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use kernel::checks::exchange::{Reply, Request, Seed, Transport};
 use kernel::checks::filter::Filter;
+use kernel::checks::hop::Hop;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::secret::Secret;
 use kernel::checks::service::{Endpoint, Host};
+use kernel::checks::visit::{Conclusion, Visit, select_addresses};
 use parking_lot::Mutex;
-use rustls::ClientConfig;
 use rustls_native_certs::CertificateResult;
-use tokio::time::{Instant, timeout_at};
-use wire::stagger;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
+use crate::attempt::Plan;
+use crate::names::{LOOKUP_TIMEOUT, Names, Resolved};
 pub use crate::resolver::{Found, Resolver};
 use crate::tls::Authorities;
 
-/// Most addresses of a name that one exchange tries.
-const MAX_ADDRESSES: usize = 4;
+/// The time limits of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// The service's time for all requests and redirects.
+    pub timeout: Duration,
+    /// The further time for all lookups.
+    pub lookup_wait: Duration,
+    /// After this part of it, the check goes on with the name's last addresses, if there are any.
+    pub fall_back_after: Duration,
+}
 
-/// The result of one exchange.
+impl Timing {
+    /// For a check that must be judged within `left_in_round`. It falls back early, because the number of open checks is
+    /// limited, and a slow name server delays all of them.
+    pub fn in_round(timeout: Duration, left_in_round: Duration) -> Self {
+        let spare = left_in_round.saturating_sub(timeout + timeout / 8).max(timeout / 8);
+        Self { timeout, lookup_wait: spare.min(LOOKUP_TIMEOUT), fall_back_after: timeout / 8 }
+    }
+
+    /// For a check that a person asks for, perhaps after a change in the DNS.
+    pub const fn on_request(timeout: Duration) -> Self {
+        Self { timeout, lookup_wait: LOOKUP_TIMEOUT, fall_back_after: LOOKUP_TIMEOUT }
+    }
+}
+
+/// The part of a visit that decides its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
     /// The reply for the component to judge, or the host's own verdict.
@@ -49,11 +76,23 @@ pub struct Exchange {
     pub address: Option<SocketAddr>,
 }
 
-/// Carries exchanges. Clones share the certificate authorities, the secret, and the limit on lookups of names.
+impl Exchange {
+    /// Concludes a visit, and keeps the deciding reply.
+    pub fn deciding(visit: Visit, judge: impl FnMut(&[Reply]) -> Vec<Verdict>) -> (Self, Conclusion) {
+        let conclusion = visit.clone().conclude(judge);
+        let Conclusion { result, address, request, .. } = conclusion;
+        let attempt = visit.attempts.into_iter().find(|attempt| attempt.address == address);
+        let reply = attempt.and_then(|attempt| attempt.replies.into_iter().nth(request));
+        (Self { reply: reply.unwrap_or(Err(result.verdict)), duration_us: result.duration_us, address }, conclusion)
+    }
+}
+
+/// Carries checks. Clones share the certificate authorities, the secret, and the lookups of names.
 #[derive(Clone, Debug, Default)]
 pub struct Prober {
     authorities: Authorities,
     resolver: Resolver,
+    names: Names,
     /// What `User-Agent` says about the network; empty if there is none.
     network: Arc<Mutex<String>>,
     secret: Arc<Mutex<Option<Arc<Secret>>>>,
@@ -94,9 +133,43 @@ impl Prober {
         self.authorities.reload();
     }
 
-    /// Sends a request that `kernel::checks::exchange::prepare` has accepted, and reads the reply. `transport` is that of
-    /// the check, which the endpoint's scheme adapts. `timeout` covers everything, including the lookup of a name. `filter`
-    /// may be `None` only if the user of this machine chose the endpoint.
+    /// Sends a request that `kernel::checks::exchange::prepare` has accepted to the addresses of an endpoint, and reads the
+    /// replies. `transport` is that of the check, which the endpoint's scheme adapts. `filter` may be `None` only if the user
+    /// of this machine chose the endpoint.
+    pub fn visit<'a>(
+        &'a self,
+        transport: Transport,
+        endpoint: &'a Endpoint,
+        filter: Option<&'a Filter>,
+        seed: Seed,
+        request: &'a Request,
+        mut timing: Timing,
+    ) -> BoxFuture<'a, Visit> {
+        Box::pin(async move {
+            let secret = match self.secret_for(request) {
+                Ok(secret) => secret,
+                Err(reason) => return Verdict::from(reason).into(),
+            };
+            let began = Instant::now();
+            let Resolved { found, is_new } = self.resolve(endpoint, timing).await;
+            let lookup_us = micros(began.elapsed());
+            let was_resolved = is_new && found.is_ok();
+            timing.lookup_wait = timing.lookup_wait.saturating_sub(began.elapsed());
+            let select = |ips: Vec<IpAddr>| select_addresses(&ips, endpoint.service.port, filter, &seed);
+            let addresses = match found.map_err(Verdict::from).and_then(select) {
+                Ok(addresses) => addresses,
+                Err(verdict) => return Visit { lookup_us, was_resolved, ..verdict.into() },
+            };
+            let (first, second) = Hop::first(transport, endpoint, request);
+            let agent = format!("{}{}", http1::AGENT, self.network.lock());
+            let has_answer = (addresses.len() > 1).then(|| watch::Sender::new(false));
+            let plan = Plan { prober: self, filter, seed, secret, agent, timing, first, second, has_answer };
+            let attempts = join_all(addresses.into_iter().map(|address| plan.attempt(address))).await;
+            Visit { attempts, lookup_us, was_resolved }
+        })
+    }
+
+    /// Like [`Prober::visit`], for a caller without a component, which takes any reply.
     pub fn exchange<'a>(
         &'a self,
         transport: Transport,
@@ -107,150 +180,35 @@ impl Prober {
         timeout: Duration,
     ) -> BoxFuture<'a, Exchange> {
         Box::pin(async move {
-            let secret = match self.secret_for(request) {
-                Ok(secret) => secret,
-                Err(reason) => return Exchange { reply: Err(reason.into()), duration_us: 0, address: None },
-            };
-            let with_secret = secret.as_ref().map(|secret| secret.insert(request));
-            let request = with_secret.as_ref().unwrap_or(request);
-            let (began, transport) = (Instant::now(), endpoint.transport(transport));
-            let deadline = began + timeout;
-            let (addresses, tls) = match self.prepare(transport, endpoint, filter, deadline).await {
-                Ok(prepared) => prepared,
-                Err(verdict) => return Exchange { reply: Err(verdict), duration_us: 0, address: None },
-            };
-            let dialled = Instant::now();
-            let too_late = match endpoint.host {
-                _ if dialled - began <= timeout / 4 => {
-                    HostReason::Timeout.with(timeout.as_micros().try_into().unwrap_or(i64::MAX))
-                }
-                // This machine used up much of the time, so the service had no fair chance.
-                Host::Name(_) => HostReason::Unresolved.into(),
-                Host::Ip(_) => HostReason::Busy.into(),
-            };
-            let agent = format!("{}{}", http1::AGENT, self.network.lock());
-            let plan = Plan { agent, transport, endpoint, request, addresses, tls, deadline, too_late };
-            let (mut reply, address) = match plan.run().await {
-                Ok((reply, address)) => (Ok(Reply { seed, ..reply }), Some(address)),
-                Err((verdict, address)) => {
-                    self.authorities.note_verdict(verdict);
-                    (Err(verdict), address)
-                }
-            };
-            let duration_us = u32::try_from(dialled.elapsed().as_micros()).unwrap_or(u32::MAX).max(1);
-            if let (Some(secret), Ok(reply)) = (&secret, &mut reply) {
-                secret.hide(reply, request);
-            }
-            Exchange { reply, duration_us, address }
+            let visit = self.visit(transport, endpoint, filter, seed, request, Timing::on_request(timeout)).await;
+            let passed = Verdict { outcome: CheckOutcome::Passed, ..Verdict::default() };
+            Exchange::deciding(visit, |replies| vec![passed; replies.len()]).0
         })
     }
 
-    /// The addresses that may be dialled, and the settings of TLS if the transport uses it.
-    async fn prepare(
-        &self,
-        transport: Transport,
-        endpoint: &Endpoint,
-        filter: Option<&Filter>,
-        deadline: Instant,
-    ) -> Result<(Vec<SocketAddr>, Option<Arc<ClientConfig>>), Verdict> {
-        let ips = match &endpoint.host {
-            Host::Ip(ip) => vec![IpAddr::from(*ip)],
-            Host::Name(name) => {
-                let mut ips =
-                    timeout_at(deadline, self.resolver.resolve(name)).await.map_err(|_| HostReason::Unresolved)??;
-                // The address that passes is published. It must not change with the order of the name service, and IPv4 comes
-                // first, because every client reaches it.
-                ips.sort_unstable();
-                ips
-            }
-        };
-        let addresses = permitted(&ips, endpoint.service.port, filter)?;
-        let tls = match transport {
-            Transport::Https | Transport::Tls => {
-                Some(timeout_at(deadline, self.authorities.config(transport)).await.map_err(|_| HostReason::Busy)??)
-            }
-            Transport::Http | Transport::Tcp | Transport::Udp => None,
-        };
-        Ok((addresses, tls))
+    /// Whether an address that the filter has permitted accepts or refuses a connection. Both show that packets travel.
+    pub fn reach(&self, address: SocketAddr, within: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Ok(connected) = timeout(within, stream::connect(address, 0, false)).await else { return false };
+            connected.err().is_none_or(|verdict| verdict.reason == HostReason::Refused.code())
+        })
     }
-}
 
-/// A verdict of the host, with the address that was tried.
-type Failure = (Verdict, Option<SocketAddr>);
+    /// Whether a new lookup of a name gives addresses.
+    pub fn resolves<'a>(&'a self, name: &'a str, within: Duration) -> BoxFuture<'a, bool> {
+        Box::pin(async move { matches!(timeout(within, self.resolver.resolve(name)).await, Ok(Ok(_))) })
+    }
 
-/// The addresses that may be dialled: at least one.
-fn permitted(ips: &[IpAddr], port: u16, filter: Option<&Filter>) -> Result<Vec<SocketAddr>, Verdict> {
-    let (mut addresses, mut refusals) = (Vec::new(), Vec::new());
-    for address in ips.iter().map(|ip| SocketAddr::new(*ip, port)) {
-        match filter.map_or(Ok(address), |filter| filter.permit(address)) {
-            Ok(address) => addresses.push(address),
-            Err(verdict) => refusals.push((verdict, None)),
+    async fn resolve(&self, endpoint: &Endpoint, timing: Timing) -> Resolved {
+        if let Host::Ip(ip) = endpoint.host {
+            return Resolved { found: Ok(vec![ip.into()]), is_new: false };
         }
+        self.names.resolve(&self.resolver, &endpoint.lookup_name().unwrap_or_default(), timing).await
     }
-    if addresses.is_empty() { Err(deciding(refusals).0) } else { Ok(addresses) }
 }
 
-/// Of the errors at several addresses the first failure applies, so an unusable address cannot excuse a broken service.
-/// But an address for which this machine lacked the resources or the time might have worked.
-fn deciding(errors: Vec<Failure>) -> Failure {
-    let untried = [HostReason::Busy, HostReason::Unresolved].map(HostReason::code);
-    let rank = |(verdict, _): &Failure| (!untried.contains(&verdict.reason), verdict.outcome != CheckOutcome::Failed);
-    errors.into_iter().min_by_key(rank).unwrap_or((HostReason::Unresolved.into(), None))
-}
-
-/// An exchange that is ready to be dialled.
-struct Plan<'a> {
-    agent: String,
-    transport: Transport,
-    endpoint: &'a Endpoint,
-    request: &'a Request,
-    addresses: Vec<SocketAddr>,
-    tls: Option<Arc<ClientConfig>>,
-    deadline: Instant,
-    /// The verdict if the deadline passes.
-    too_late: Verdict,
-}
-
-impl Plan<'_> {
-    /// Like other clients, uses the first address that accepts a connection or answers a datagram.
-    async fn run(&self) -> Result<(Reply, SocketAddr), Failure> {
-        if self.transport == Transport::Udp {
-            return self.dial(|address| udp::exchange(address, self.request, self.deadline)).await;
-        }
-        let max_bytes = stream::max_bytes(self.request) + if self.tls.is_some() { tls::OVERHEAD_BYTES } else { 0 };
-        let (tcp, address) = self.dial(|address| stream::connect(address, max_bytes)).await?;
-        self.until_deadline(address, self.exchange_on(tcp, address)).await
-    }
-
-    async fn dial<T, F: Future<Output = Result<T, Verdict>>>(
-        &self,
-        attempt: impl Fn(SocketAddr) -> F,
-    ) -> Result<(T, SocketAddr), Failure> {
-        let within = self.deadline.saturating_duration_since(Instant::now());
-        let attempt = |address| self.until_deadline(address, attempt(address));
-        stagger::dial(&self.addresses, MAX_ADDRESSES, within, attempt).await.map_err(deciding)
-    }
-
-    async fn until_deadline<T>(
-        &self,
-        address: SocketAddr,
-        step: impl Future<Output = Result<T, Verdict>>,
-    ) -> Result<(T, SocketAddr), Failure> {
-        let result = timeout_at(self.deadline, step).await.unwrap_or(Err(self.too_late));
-        result.map(|value| (value, address)).map_err(|verdict| (verdict, Some(address)))
-    }
-
-    async fn exchange_on(&self, tcp: stream::LimitedStream, address: SocketAddr) -> Result<Reply, Verdict> {
-        let connection: Box<dyn stream::Connection> = match &self.tls {
-            Some(config) => Box::new(tls::connect(Arc::clone(config), self.endpoint, address.ip(), tcp).await?),
-            None => Box::new(tcp),
-        };
-        if self.transport.is_http() {
-            Ok(http1::exchange(connection, self.transport, self.endpoint, self.request, &self.agent).await?)
-        } else {
-            Ok(stream::exchange(connection, self.request).await?)
-        }
-    }
+fn micros(time: Duration) -> u32 {
+    u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
 /// Measures the times in a reply. Their difference is from the monotonic clock, so a step of the system's clock cannot

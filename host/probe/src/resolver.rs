@@ -17,6 +17,8 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;
 
+use crate::errors::is_exhaustion;
+
 /// Most lookups at a time, and so most threads. If a fifth of 10,000 names hang, a thousand threads remain for the others.
 pub(crate) const MAX_LOOKUPS: usize = 3_000;
 /// The system's lookup holds a socket for each of up to three name servers, and the process needs files for other work.
@@ -31,8 +33,8 @@ const STACK_BYTES: usize = 256 << 10;
 /// The addresses of a name. The error is `NoSuchName` only if the name service has answered so.
 pub type Found = Result<Vec<IpAddr>, HostReason>;
 type LookUp = dyn Fn(&str) -> Found + Send + Sync;
-/// Changes once, when the lookup ends.
-type Answer = watch::Receiver<Found>;
+/// `None` until the lookup ends.
+pub(crate) type Answer = watch::Receiver<Option<Found>>;
 
 /// Clones share their running lookups.
 #[derive(Clone)]
@@ -49,7 +51,7 @@ pub struct Resolver {
 struct Lookups {
     running: BTreeMap<String, Answer>,
     /// The running lookups that no thread has taken yet.
-    queue: VecDeque<(String, watch::Sender<Found>)>,
+    queue: VecDeque<(String, watch::Sender<Option<Found>>)>,
     /// At least one for each running lookup.
     threads: usize,
 }
@@ -64,6 +66,7 @@ impl Default for Resolver {
     fn default() -> Self {
         let system = Self::new(|name| match (name, 0).to_socket_addrs() {
             Ok(addresses) => Ok(addresses.map(|address| address.ip()).collect()),
+            Err(error) if is_exhaustion(&error) => Err(HostReason::Busy),
             Err(error) if is_no_such_name(&error) => Err(HostReason::NoSuchName),
             Err(_) => Err(HostReason::Unresolved),
         });
@@ -100,26 +103,28 @@ impl Resolver {
     pub async fn resolve(&self, name: &str) -> Found {
         let mut answer = self.start(name)?;
         answer.changed().await.map_err(|_| HostReason::Unresolved)?;
-        answer.borrow().clone()
+        answer.borrow().clone().unwrap_or(Err(HostReason::Unresolved))
     }
 
-    fn start(&self, name: &str) -> Result<Answer, HostReason> {
+    pub(crate) fn start(&self, name: &str) -> Result<Answer, HostReason> {
         let mut lookups = self.lookups.lock();
         if let Some(answer) = lookups.running.get(name) {
             return Ok(answer.clone());
         }
-        if lookups.running.len() >= (self.limit)() {
-            return Err(HostReason::Busy);
-        }
         if lookups.idle_threads() == 0 {
+            if lookups.threads >= (self.limit)() {
+                return Err(HostReason::Busy);
+            }
             // On a thread of the runtime, a slow lookup would delay the end of the process.
             let (thread, resolver) = (thread::Builder::new().name("resolver".into()), self.clone());
             thread.stack_size(STACK_BYTES).spawn(move || resolver.work()).map_err(|_| HostReason::Busy)?;
             lookups.threads += 1;
         }
-        let (sender, answer) = watch::channel(Ok(Vec::new()));
+        let (sender, answer) = watch::channel(None);
         lookups.running.insert(name.to_owned(), answer.clone());
         lookups.queue.push_back((name.to_owned(), sender));
+        // A woken thread would otherwise have to wait for the lock.
+        drop(lookups);
         self.queued.notify_one();
         Ok(answer)
     }
@@ -131,7 +136,7 @@ impl Resolver {
             while let Some((name, sender)) = lookups.queue.pop_front() {
                 let found = MutexGuard::unlocked(&mut lookups, || (self.look_up)(&name));
                 lookups.running.remove(&name);
-                let _initial = sender.send_replace(found);
+                MutexGuard::unlocked(&mut lookups, || sender.send_replace(Some(found)));
             }
             let is_spare = lookups.idle_threads() > MAX_IDLE_THREADS
                 || self.queued.wait_for(&mut lookups, IDLE_TIMEOUT).timed_out();

@@ -27,13 +27,15 @@ pub(crate) fn max_bytes(request: &Request) -> u64 {
 /// A connection on which reading beyond a limit is an error of the kind `InvalidData`.
 pub(crate) struct LimitedStream(Take<TcpStream>);
 
-pub(crate) async fn connect(address: SocketAddr, max_bytes: u64) -> Result<LimitedStream, Verdict> {
+pub(crate) async fn connect(address: SocketAddr, max_bytes: u64, has_tls: bool) -> Result<LimitedStream, Verdict> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
     let socket = socket.map_err(|error| local_reason(&error))?;
     // The connection ends with a reset. After a normal close, its port would be in TIME_WAIT for a minute.
     socket.set_zero_linger().map_err(|_| HostReason::Busy)?;
     // Otherwise the request would wait for the acknowledgement of the last message of a TLS handshake.
-    socket.set_nodelay(true).map_err(|_| HostReason::Busy)?;
+    if has_tls {
+        socket.set_nodelay(true).map_err(|_| HostReason::Busy)?;
+    }
     let stream = socket.connect(address).await.map_err(|error| dial_verdict(&error, address))?;
     Ok(LimitedStream(stream.take(max_bytes)))
 }

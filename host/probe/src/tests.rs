@@ -4,6 +4,7 @@ mod http1;
 mod names;
 mod namespace;
 mod plain;
+mod redirects;
 mod tls;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -89,4 +90,16 @@ fn closed_port() -> (TcpSocket, u16) {
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = socket.local_addr().unwrap().port();
     (socket, port)
+}
+
+fn resolving(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Prober {
+    Prober { resolver: Resolver::new(look_up), ..Prober::new() }
+}
+
+async fn redirecting(location: &str) -> Endpoint {
+    answering(format!("HTTP/1.1 302 Found\r\nlocation: {location}\r\ncontent-length: 9\r\n\r\n")).await
+}
+
+fn following(redirects: &str) -> Request {
+    Request { headers: vec![("pingward-redirects".into(), redirects.into())], ..get(999) }
 }

@@ -4,7 +4,7 @@ use pingward_sdk::Config;
 use pingward_sdk::check::{Limit, REQUEST_BYTES, Request, excerpt};
 use pingward_sdk::config::Value;
 
-use crate::{File, Http, Source, chain};
+use crate::{File, Http, PATH, REDIRECTS, SECOND_PATH, Source, chain, is_redirect};
 
 /// Each file has three reasons, and a check may have 1,000.
 const MAX_FILES: usize = 300;
@@ -24,16 +24,13 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     let time_after = config.optional_string("time_after")?;
     let files = files(config)?;
     let chain_id = config.integer("chain_id", 0, 1..=(1 << 53) - 1)? as i64;
+    let redirects = redirects(config, &statuses)?;
 
     let body_keys = [("max_age", max_age.is_some()), ("number", number.is_some()), ("contains", contains.is_some())];
     let request_keys = [("path", path.is_some()), ("method", method.is_some()), ("body", body.is_some())];
     let first_set = |keys: [(&'static str, bool); 3]| keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key));
-    if let Some(key) = first_set(body_keys).or(first_set(request_keys)).filter(|_| !files.is_empty()) {
-        return Err(format!(
-            "`files` and `{key}` exclude each other, because a check makes one request: remove one. To detect stale \
-             mirrors with `files`, list only files of the latest release"
-        ));
-    }
+    let has_page = files.is_empty() || first_set(body_keys).or(first_set(request_keys)).is_some();
+    let is_url_itself = path.is_none() && files.is_empty();
 
     let own_keys = [("files", !files.is_empty()), ("method", method.is_some()), ("body", body.is_some())];
     let (body, number) = match first_set(body_keys).or(first_set(own_keys)) {
@@ -66,11 +63,11 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
     if !has_type && matches!(request.body.trim_ascii_start().first(), Some(b'{' | b'[')) {
         request = request.header("content-type", "application/json");
     }
-    let bytes = request.bytes() + files.iter().map(|file| file.path.len() - 1).max().unwrap_or(0);
-    if bytes > REQUEST_BYTES {
-        return Err(format!(
-            "the path, `headers` and `body` make a request of {bytes} bytes; the limit is {REQUEST_BYTES}"
-        ));
+    if redirects != "none" {
+        request = request.header(REDIRECTS, &redirects);
+    }
+    if is_url_itself {
+        request = request.header(PATH, "as-written");
     }
     let number = match (time_after, number) {
         (None, number) => number.or(max_age.map(|_| Source::Body)),
@@ -83,7 +80,25 @@ pub fn read(config: &mut Config) -> Result<Http, String> {
             return Err("`time_after` and a JSON pointer in `number` both say where the time is: remove one".into());
         }
     };
-    Ok(Http { tls, statuses, request, contains: contains.unwrap_or_default(), number, max_age, files })
+    let http =
+        Http { tls, statuses, has_page, request, contains: contains.unwrap_or_default(), number, max_age, files };
+    let bytes = http.request_for(http.files.iter().max_by_key(|file| file.path.len())).bytes();
+    if bytes > REQUEST_BYTES {
+        return Err(format!(
+            "the path, `headers` and `body` make a request of {bytes} bytes; the limit is {REQUEST_BYTES}"
+        ));
+    }
+    Ok(http)
+}
+
+fn redirects(config: &mut Config, statuses: &[u16]) -> Result<String, String> {
+    let redirects = config.optional_string("redirects")?.unwrap_or_else(|| "same-host".into());
+    if !["none", "same-host", "any-host"].contains(&redirects.as_str()) {
+        let found = excerpt(&redirects);
+        return Err(format!("`redirects` is \"{found}\"; it may be \"none\", \"same-host\" or \"any-host\""));
+    }
+    // A config that expects a redirect must get to see it.
+    Ok(if statuses.iter().copied().any(is_redirect) { "none".into() } else { redirects })
 }
 
 fn check_path(what: &str, path: &str) -> Result<(), String> {
@@ -143,7 +158,7 @@ fn headers(config: &mut Config) -> Result<Vec<(String, String)>, String> {
             "its value must be printable ASCII"
         } else if name.eq_ignore_ascii_case("host") {
             "remove it, because each follower sets its own with `service.name`"
-        } else if HOST_HEADERS.iter().any(|own| own.eq_ignore_ascii_case(name)) {
+        } else if HOST_HEADERS.iter().chain(&[REDIRECTS, PATH, SECOND_PATH]).any(|own| own.eq_ignore_ascii_case(name)) {
             "remove it, because the super sets this header itself"
         } else {
             continue;

@@ -1,11 +1,12 @@
-//! Checks a service over HTTP or HTTPS. It requests either one page, or one of several files with known hashes.
+//! Checks a service over HTTP or HTTPS. It requests a page, one of several files with known hashes, or both.
 //!
 //! | key | default | meaning |
 //! |---|---|---|
 //! | `tls` | false | use HTTPS |
 //! | `statuses` | 200 to 299 | list of the statuses that pass |
 //! | `headers` | none | table of further request headers |
-//! | `path` | `/` | path and query of the page |
+//! | `redirects` | `same-host` | the redirects to follow: `none`, `same-host` or `any-host` |
+//! | `path` | the member's URL itself | path and query of the page, below that URL |
 //! | `method` | `GET`, or `POST` with a `body` | `GET`, `HEAD` or `POST` |
 //! | `body` | none | text to send |
 //! | `contains` | none | text that the first 64 KiB of the page must contain |
@@ -13,10 +14,9 @@
 //! | `max_age` | none | the number, by default the body, is a time of at most this age; the age becomes the value |
 //! | `time_after` | none | for `max_age`: text in the first 64 KiB of the page that the time follows |
 //! | `chain_id` | none | asks a JSON-RPC node for its chain, which must be this one; its height becomes the value |
-//! | `files` | none | instead of a page: table of paths with the SHA-256 of their first 64 KiB |
+//! | `files` | none | table of paths with the SHA-256 of their first 64 KiB |
 //!
-//! `files` excludes the keys of a page. A check is one exchange, so with both, only some checks would read the time. A
-//! stale mirror would pass all others, and each pass would end its series of strikes.
+//! With `files` and a key of the page, each check requests the page and then a file. Both must pass.
 
 mod chain;
 mod config;
@@ -41,13 +41,19 @@ const NUMBER_BYTES: u32 = 256;
 /// How much of a body is searched for a time, unless the config says where it is.
 const TIME_BYTES: u32 = 4_096;
 
+/// Headers with instructions for the host.
+const REDIRECTS: &str = "pingward-redirects";
+const PATH: &str = "pingward-path";
+const SECOND_PATH: &str = "pingward-second-path";
+
 /// The check with its config.
 #[derive(Clone, Debug)]
 pub struct Http {
     tls: bool,
     /// Empty = 200 to 299.
     statuses: Vec<u16>,
-    /// For `files`, the seed chooses the path.
+    /// False if the config has only `files`. The seed then chooses the path of the request.
+    has_page: bool,
     request: Request,
     contains: String,
     number: Option<Source>,
@@ -78,7 +84,7 @@ reasons! {
     /// Reasons for a verdict. Those of the files follow them.
     enum Why of rule: &Http {
         Status: "answered {number}",
-        Redirect: "answered {number}, a redirect, which checks do not follow",
+        Redirect: "answered {number}, a redirect, which this check does not follow",
         Compressed: "the body is compressed, although the request did not ask for that",
         NoText: format!("the body lacks {}", rule.required_text()),
         NoTextAtStart: format!("the first 64 KiB of the body lack {}", rule.required_text()),
@@ -88,6 +94,12 @@ reasons! {
         Ahead: format!("the time is {{seconds}} in the future, limit {MAX_AHEAD}"),
         OtherChain: rule.other_chain_text(),
         WebPage: "serves a web page instead of a time",
+        ToOtherHost: "answered {number}, a redirect to another host",
+        ToPlainHttp: "answered {number}, a redirect from HTTPS to HTTP",
+        ToFiltered: "answered {number}, a redirect to an address or port that the super may not check",
+        WithCredential: "answered {number}, a redirect that would send the credential to another host",
+        Endless: "answered {number}, a redirect in a loop or in too long a chain",
+        ToNowhere: "answered {number}, a redirect without a valid target",
     }
 }
 
@@ -123,7 +135,7 @@ impl File {
 
 impl Reasons for FileReason {
     fn place(self) -> u16 {
-        Why::WebPage.place() + 1 + self.file * 3 + self.kind as u16
+        Why::ToNowhere.place() + 1 + self.file * 3 + self.kind as u16
     }
 }
 
@@ -151,6 +163,15 @@ impl Http {
         match self.number {
             Some(Source::Chain(id)) => format!("follows another chain: its chain ID is {{number}}, and must be {id}"),
             Some(Source::Body | Source::Pointer(_) | Source::After(_)) | None => "follows another chain".into(),
+        }
+    }
+
+    fn request_for(&self, file: Option<&File>) -> Request {
+        let request = self.request.clone().read(self.reply_bytes());
+        match file {
+            None => request,
+            Some(file) if self.has_page => request.header(SECOND_PATH, &file.path),
+            Some(file) => Request { path: file.path.clone(), ..request },
         }
     }
 
@@ -206,6 +227,22 @@ impl Http {
     }
 }
 
+fn why_not_followed(reply: &Reply) -> Why {
+    match reply.header("pingward-not-followed") {
+        Some("other-host") => Why::ToOtherHost,
+        Some("leaves-tls") => Why::ToPlainHttp,
+        Some("filtered") => Why::ToFiltered,
+        Some("credential") => Why::WithCredential,
+        Some("too-many") => Why::Endless,
+        Some("invalid") => Why::ToNowhere,
+        Some(_) | None => Why::Redirect,
+    }
+}
+
+const fn is_redirect(status: u16) -> bool {
+    matches!(status, 301..=303 | 307 | 308)
+}
+
 fn judge_age(time: i64, reply: &Reply, limit: Limit) -> Verdict {
     // The age counts from the request, so that a slow reply does not look older.
     let age = ((reply.sent_us / 1_000_000) as i64).saturating_sub(time);
@@ -243,17 +280,14 @@ impl Check for Http {
     }
 
     fn prepare(&self, seed: &Seed, _now_ms: u64) -> Request {
-        let mut request = self.request.clone().read(self.reply_bytes());
-        if let Some(file) = seed.choose(&self.files) {
-            request.path.clone_from(&file.path);
-        }
-        request
+        self.request_for(seed.choose(&self.files))
     }
 
     fn judge(&self, reply: &Reply) -> Verdict {
-        let (file, is_accepted) = (reply.seed.choose(&self.files), self.accepts(reply.status));
+        let is_file = !self.has_page || reply.header("pingward-reply") == Some("second");
+        let (file, is_accepted) = (reply.seed.choose(&self.files).filter(|_| is_file), self.accepts(reply.status));
         let status = match file {
-            _ if !is_accepted && matches!(reply.status, 301..=303 | 307 | 308) => Verdict::failed(Why::Redirect),
+            _ if !is_accepted && is_redirect(reply.status) => Verdict::failed(why_not_followed(reply)),
             Some(file) => Verdict::passed_if(is_accepted, file.reason(FileVerdict::Status)),
             None => Verdict::passed_if(is_accepted, Why::Status),
         };

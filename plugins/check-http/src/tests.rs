@@ -21,6 +21,14 @@ fn trial(config: &str) -> Trial<Http> {
     Trial::new(config).unwrap()
 }
 
+fn following(request: Request) -> Request {
+    request.header(REDIRECTS, "same-host")
+}
+
+fn as_written(request: Request) -> Request {
+    following(request).header(PATH, "as-written")
+}
+
 fn ok(body: impl AsRef<[u8]>) -> Reply {
     Reply::http(200, body)
 }
@@ -36,11 +44,11 @@ fn encoded(name: &str, reply: Reply) -> Reply {
 #[test]
 fn without_a_config_the_status_decides_and_no_body_is_read() {
     let trial = trial("{}");
-    assert_eq!((trial.check.transport(), trial.request()), (Transport::Http, Request::get("/").read(0)));
+    assert_eq!((trial.check.transport(), trial.request()), (Transport::Http, as_written(Request::get("/").read(0))));
     assert_eq!(trial.judge(&truncated(encoded("gzip", ok("")))), (Passed, STATUS, 200));
     assert_eq!(trial.judge(&Reply::http(204, "")), (Passed, STATUS, 204));
     assert_eq!(trial.judge(&Reply::http(404, "")), (Failed, STATUS, 404));
-    let redirect = "answered {number}, a redirect, which checks do not follow";
+    let redirect = "answered {number}, a redirect, which this check does not follow";
     assert_eq!(trial.judge(&Reply::http(301, "")), (Failed, redirect, 301));
 }
 
@@ -149,7 +157,7 @@ fn a_time_must_be_neither_too_old_nor_in_the_future() {
 fn json_rpc_gives_the_height() {
     let trial = trial(r#"{"body":"{\"method\":\"eth_blockNumber\"}","number":"/result"}"#);
     let request = Request::post("/", r#"{"method":"eth_blockNumber"}"#).header("content-type", "application/json");
-    assert_eq!(trial.request(), request);
+    assert_eq!(trial.request(), as_written(request));
     for result in [r#""0x12ab""#, r#""4779""#, "4779", "4779.5"] {
         let reply = ok(format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#));
         assert_eq!(trial.judge(&reply), (Passed, "reported {number}", 4_779), "{result}");
@@ -162,7 +170,10 @@ fn json_rpc_gives_the_height() {
 #[test]
 fn a_node_must_follow_the_chain_and_its_height_is_the_value() {
     let trial = trial(r#"{"chain_id":10}"#);
-    assert_eq!(trial.request(), Request::post("/", chain::BATCH).header("content-type", "application/json"));
+    assert_eq!(
+        trial.request(),
+        as_written(Request::post("/", chain::BATCH).header("content-type", "application/json"))
+    );
     let (height, chain) = (r#"{"id": 1, "result": "0x12ab"}"#, r#"{"id":2,"result":"0xa"}"#);
     for body in [format!("[{height},{chain}]"), format!("[{chain},{height}]")] {
         assert_eq!(trial.judge(&ok(body)), (Passed, "reported {number}", 4_779));
@@ -177,7 +188,7 @@ fn a_node_must_follow_the_chain_and_its_height_is_the_value() {
 #[test]
 fn the_time_of_a_large_block_is_read_from_its_start() {
     let trial = trial(r#"{"body":"[]","headers":{"Content-Type":"x"},"max_age":"6h","number":"/result/timestamp"}"#);
-    assert_eq!(trial.request().headers, [("Content-Type".to_string(), "x".to_string())]);
+    assert_eq!(trial.request(), as_written(Request::post("/", "[]").header("Content-Type", "x")));
     let block = ok(r#"{"result":{"timestamp":"0x6955aaf0","transactions":["0x"#);
     assert_eq!(trial.judge(&truncated(block)), (Passed, AGE, 3_600));
 }
@@ -186,7 +197,7 @@ fn the_time_of_a_large_block_is_read_from_its_start() {
 fn the_seed_chooses_a_file_and_the_reason_names_it() {
     let trial = trial(FILES);
     let second = Seed([1; 32]);
-    assert_eq!((trial.request(), trial.check.prepare(&second, 0)), (Request::get("/abc"), Request::get("/empty")));
+    assert_eq!([trial.request(), trial.check.prepare(&second, 0)], ["/abc", "/empty"].map(Request::get).map(following));
     assert_eq!(trial.judge(&ok("abc")), (Passed, "answered {number} for /abc", 200));
     assert_eq!(trial.judge(&encoded("gzip", truncated(ok("abc")))).0, Passed);
     assert_eq!(trial.judge(&Reply { seed: second, ..ok("") }), (Passed, "answered {number} for /empty", 200));
@@ -194,6 +205,25 @@ fn the_seed_chooses_a_file_and_the_reason_names_it() {
     assert_eq!(trial.judge(&Reply::http(404, "abc")), (Failed, "answered {number} for /abc", 404));
     assert_eq!(trial.judge(&truncated(ok("abd"))), (Failed, "the first 64 KiB of /abc have another SHA-256", 0));
     assert_eq!(trial.judge(&encoded("gzip", ok("x"))), (Failed, COMPRESSED, 0));
+}
+
+#[test]
+fn one_check_reads_the_time_and_a_file() {
+    let trial = trial(&FILES.replacen('{', r#"{"max_age":"6h","path":"/lastsync","#, 1));
+    assert_eq!(trial.request(), following(Request::get("/lastsync")).header(SECOND_PATH, "/abc"));
+    let second = |reply| Reply { headers: vec![("pingward-reply".into(), "second".into())], ..reply };
+    assert_eq!(trial.judge(&ok(NOW.to_string())), (Passed, AGE, 0));
+    assert_eq!(trial.judge(&second(ok("abc"))), (Passed, "answered {number} for /abc", 200));
+    assert_eq!([ok("abc"), second(ok(NOW.to_string()))].map(|reply| trial.judge(&reply).0), [Failed; 2]);
+}
+
+#[test]
+fn the_config_chooses_the_redirects_and_the_reason_says_why_one_was_not_followed() {
+    assert_eq!(trial(r#"{"path":"/","redirects":"none"}"#).request(), Request::get("/").read(0));
+    let trial = trial(r#"{"path":"/","redirects":"any-host"}"#);
+    assert_eq!(trial.request(), Request::get("/").read(0).header(REDIRECTS, "any-host"));
+    let reply = Reply { headers: vec![("pingward-not-followed".into(), "leaves-tls".into())], ..Reply::http(302, "") };
+    assert_eq!(trial.judge(&reply), (Failed, "answered {number}, a redirect from HTTPS to HTTP", 302));
 }
 
 #[test]
@@ -211,8 +241,7 @@ fn the_largest_configs_stay_within_the_limits_of_reasons() {
 
 #[test]
 fn a_bad_config_is_refused_with_its_key() {
-    let large = format!(r#"{{"body":"{}"}}"#, "x".repeat(4_092));
-    let stale = FILES.replacen('{', r#"{"max_age":"6h","path":"/lastsync","#, 1);
+    let large = format!(r#"{{"body":"{}"}}"#, "x".repeat(4_042));
     for (config, start) in [
         (r#"{"paht":"/"}"#, "unknown key `paht`; did you mean `path`?"),
         (r#"{"path":"lastsync"}"#, "`path` is \"lastsync\"; it must begin with /"),
@@ -240,7 +269,7 @@ fn a_bad_config_is_refused_with_its_key() {
         (&large, "the path, `headers` and `body` make a request of 4097 bytes; the limit is 4096"),
         (r#"{"chain_id":0}"#, "`chain_id` is 0"),
         (r#"{"chain_id":1,"max_age":60}"#, "`chain_id` and `max_age` exclude each other"),
-        (&stale, "`files` and `max_age` exclude each other"),
+        (r#"{"redirects":"all"}"#, "`redirects` is \"all\"; it may be"),
     ] {
         let error = Trial::<Http>::new(config).unwrap_err();
         assert!(error.starts_with(start) && error.len() <= 200, "{config}: {error}");

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use kernel::NodeId;
 use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Host, NAME_BYTES, Service, ServiceError};
+use kernel::checks::service::{Host, NAME_BYTES, Service, ServiceError, Spelling};
 use kernel::members::labels::{WEIGHT, parse_weight};
 
 use super::{HOST, URL, url};
@@ -47,13 +47,15 @@ impl Server {
         if ip.is_some_and(|ip| ip.is_unspecified()) {
             return None;
         }
+        let spelling =
+            entry.url.as_ref().map(|url| Spelling { has_final_slash: url.ends_with('/'), has_final_dot: false });
         Some(Self {
             node: NodeId::parse(&entry.node).ok()?,
             title: title(entry),
             scheme: entry.scheme.as_deref().map_or(Some(check), Transport::parse)?,
             host,
             ip,
-            service: Service::new(entry.port, path, name).ok()?,
+            service: Service { spelling, ..Service::new(entry.port, path, name).ok()? },
             weight: entry.labels.get(WEIGHT).and_then(|text| parse_weight(text)),
             origin: entry.origin,
         })
@@ -81,7 +83,9 @@ impl Server {
 
     /// Fills in [`URL`] and [`HOST`]. Neither value has braces, so no replacement can add a placeholder.
     pub fn mirror_line(&self, template: &str) -> String {
-        let line = template.replace(URL, &url::whole(self.scheme, &self.host, &self.service));
+        let is_path = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '$');
+        let appends_path = template.split(URL).skip(1).any(is_path);
+        let line = template.replace(URL, &url::whole(self.scheme, &self.host, &self.service, !appends_path));
         line.replace(HOST, url::public_host(self.scheme, &self.host, &self.service).trim_matches(['[', ']']))
     }
 }
@@ -107,4 +111,25 @@ pub fn dns_name(text: &str) -> Result<String, ServiceError> {
 /// Whether a text has only letters, digits and these signs.
 pub fn is_word(text: &str, signs: &[u8]) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || signs.contains(&b))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_lacks_its_final_slash_only_if_the_super_says_so_and_no_path_follows() {
+        let node = kernel::members::list::key_of("list", "a").to_string();
+        let entry =
+            PoolEntryView { node, host: "a.org".into(), port: 80, path: Some("/x".into()), ..Default::default() };
+        for (url, template, line) in [
+            (None, "{url}", "http://a.org/x/"),
+            (Some("http://a.org/x/"), "{url}", "http://a.org/x/"),
+            (Some("http://a.org/x"), "rpc = '{url}'", "rpc = 'http://a.org/x'"),
+            (Some("http://a.org/x"), "{url}$repo", "http://a.org/x/$repo"),
+        ] {
+            let entry = PoolEntryView { url: url.map(Into::into), ..entry.clone() };
+            assert_eq!(Server::parse(&entry, Transport::Http).unwrap().mirror_line(template), line);
+        }
+    }
 }

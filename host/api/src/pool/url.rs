@@ -16,7 +16,18 @@ pub fn url_of(member: &Member, cluster: &State) -> Option<String> {
     if has_unchecked_name(scheme, &endpoint.host, &endpoint.service) {
         return None;
     }
-    Some(whole(scheme, &endpoint.host, &endpoint.service))
+    let is_as_written = endpoint.service.spelling.is_some() && checks_url_itself(cluster);
+    Some(whole(scheme, &endpoint.host, &endpoint.service, is_as_written))
+}
+
+/// Whether the active check requests each URL itself. Otherwise URLs are folders, to which clients append a path.
+///
+/// A component's description cannot say so. The config is canonical JSON, and too long to parse for each member.
+fn checks_url_itself(cluster: &State) -> bool {
+    let Some((_, check)) = cluster.active(Slot::Check) else { return false };
+    let always_appends = ["0.1.", "0.2.", "0.3."].iter().any(|early| check.description.version.starts_with(early));
+    let has_paths = [r#""files":"#, r#""path":"#].iter().any(|key| check.config.contains(key));
+    check.description.name == "check-http" && !always_appends && !has_paths
 }
 
 /// The transport of the active check; `None` if there is no check.
@@ -54,7 +65,11 @@ pub(super) fn authority(scheme: Transport, host: &Host, service: &Service) -> St
     }
 }
 
-pub(super) fn whole(scheme: Transport, host: &Host, service: &Service) -> String {
-    let path = if scheme.is_http() { format!("{}/", service.path) } else { String::new() };
+pub(super) fn whole(scheme: Transport, host: &Host, service: &Service, is_as_written: bool) -> String {
+    let path = match scheme.is_http() {
+        true if is_as_written => service.written_path(),
+        true => format!("{}/", service.path),
+        false => String::new(),
+    };
     format!("{scheme}://{}{path}", authority(scheme, host, service))
 }

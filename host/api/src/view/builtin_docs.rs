@@ -58,7 +58,7 @@ static STANDARD: [Docs; 9] = [
             misses("warn", "2", "misses in a row after which a node is warned"),
             misses("suspend", "3", "misses in a row after which a node is suspended"),
             misses("ban", "5", "misses in a row after which a node is banned"),
-            key("ban_rounds", "60", "length of a ban, rounds"),
+            optional("ban_rounds", "60", "length of a ban, rounds; without it, 60 rounds but at most an hour"),
         ],
     },
     Docs {
@@ -81,9 +81,9 @@ static STANDARD: [Docs; 9] = [
     },
     Docs {
         name: "check-http",
-        summary: "Requests a page, or one of several files with known hashes, over HTTP or HTTPS.",
+        summary: "Requests a page, one of several files with known hashes, or both, over HTTP or HTTPS.",
         keys: &[
-            key("path", r#""/""#, "path and query of the page"),
+            optional("path", r#""/lastsync""#, "path and query of the page; without it, the node's URL itself"),
             optional("contains", r#""Debian""#, "text that the first 64 KiB of the page must contain"),
             optional("statuses", "[200,204]", "list of the statuses that pass; without it, 200 to 299"),
             key("tls", "false", "whether to use HTTPS"),
@@ -100,9 +100,10 @@ static STANDARD: [Docs; 9] = [
             optional(
                 "files",
                 r#"{"/a.deb":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#,
-                "instead of a page: table of paths with the SHA-256 of their first 64 KiB",
+                "table of paths with the SHA-256 of their first 64 KiB; each check requests one",
             ),
             optional("chain_id", "1", "the chain that a JSON-RPC node must follow; its height becomes the value"),
+            key("redirects", r#""same-host""#, "the redirects to follow: none, same-host or any-host"),
         ],
     },
     Docs {
@@ -170,7 +171,8 @@ pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
 }
 
 /// The components of builtins in earlier releases. The name alone would not do: a changed copy can have the same one.
-const EARLIER_VERSIONS: [&str; 7] = [
+const EARLIER_VERSIONS: [&str; 8] = [
+    "sha256:194124be623b4d0c07894304119126d85e0574c8df2053ec991771fd744801c8", // ban-strikes
     "sha256:7e43765529a1efc6c3e4d6843ac592c078a7a46adb4cacf06a4aa895f74f81be", // ban-uptime
     "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07", // check-http
     "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4", // check-http

@@ -15,6 +15,15 @@ use utoipa::ToSchema;
 
 use super::MemberChecks;
 
+/// The service works, so "repair it" would not help.
+const REDIRECT_CURE: &str = "`pingward check URL` shows where the redirect leads. Serve the URL without it, or ask the \
+                             operator to change the URL, or the key `redirects` of the check.";
+
+/// Whether a text has a reason of `check-http` for a redirect. The contract gives reasons no kinds.
+fn is_redirect(text: &str) -> bool {
+    text.contains(", a redirect")
+}
+
 kernel::named_enum! {
     /// Why a member did not serve in a round, as far as the supers can tell.
     pub enum CauseKind {
@@ -114,6 +123,7 @@ impl Cause {
         let (what, cure) = kind.words();
         let check = check.filter(|text| kind == CauseKind::FailedCheck && !text.is_empty());
         let text = check.map_or_else(|| what.into(), |check| format!("{what}: {check}"));
+        let cure = if is_redirect(&text) { REDIRECT_CURE } else { cure };
         Self { kind: kind.name().into(), text, cure: cure.into() }
     }
 
@@ -141,14 +151,15 @@ impl Cause {
     /// Whether it can be a fault that a member does not serve. It is none after a decision of its owner or an operator,
     /// and only such a decision takes a listed member out of the queue.
     pub fn concerns(node: &NodeId, member: &Member, state: &State) -> bool {
-        state.may_return(node, member) && (!member.is_listed() || member.hot.queue_state.is_queued())
+        state.may_return(node, member)
+            && (!member.is_listed() || member.hot.queue_state.is_queued() || state.spot_facts(member).is_some())
     }
 
     /// Why a member did not serve in the last round, with or without a strike, or why a policy banned it. This reads no
     /// history. `checks` are its latest ones.
     pub fn of_member(node: &NodeId, member: &Member, checks: Option<&MemberChecks>, state: &State) -> Option<Self> {
         let hot = &member.hot;
-        // A super that has just started has no checks in memory, and a banned member gets none.
+        // A banned member gets no checks.
         let recorded = member.lasting_outage().and_then(|outage| outage.cause.check_text());
         let check = checks.and_then(MemberChecks::failure).or(recorded.as_deref());
         if !Self::concerns(node, member, state) {
@@ -177,6 +188,8 @@ impl Cause {
     pub fn fitted_to(mut self, facts: RoundFacts, is_listed: bool) -> Self {
         let cure = if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end the window early, you keep the unused time."
+        } else if is_redirect(&self.text) {
+            REDIRECT_CURE
         } else if facts.has_excuse(ExcuseKind::CommonCause) {
             "The cause is probably the services' origin or a super. Keep the service running, and check that it catches up \
              when the others do."
@@ -185,7 +198,8 @@ impl Cause {
         } else if facts.has_excuse(ExcuseKind::NeverPassed) {
             "Repair the service. If its URL is wrong, ask the operator to correct the list."
         } else if facts.condition != Condition::Doubtful && is_listed {
-            "Repair the service. The supers check it again in every round."
+            "Repair the service. The supers check it in every round, and at once if an operator runs \
+             `pingward nodes check`."
         } else if facts.condition != Condition::Doubtful {
             return self;
         } else if self.is_failed_check() {
@@ -200,5 +214,17 @@ impl Cause {
     /// Whether the node answered, and its service failed.
     pub fn is_failed_check(&self) -> bool {
         self.kind == CauseKind::FailedCheck.name()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redirect_that_was_not_followed_has_its_own_cure() {
+        let cure = |text| Cause::new(CauseKind::FailedCheck, Some(text)).cure;
+        assert_eq!(cure("answered 302, a redirect to another host"), REDIRECT_CURE);
+        assert_eq!(cure("answered 404"), CauseKind::FailedCheck.cure());
     }
 }

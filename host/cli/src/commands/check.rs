@@ -17,12 +17,13 @@ use commands::text::note;
 use config::{SecretFileError, read_secret};
 use kernel::base::format::hex;
 use kernel::checks::exchange::{self, Request, Seed, Transport};
+use kernel::checks::hop::Hop;
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::decide::{Evaluation, Slot};
 use kernel::{Digest, Settings};
 use net::cluster_time::system_time_ms;
-use probe::Prober;
+use probe::{Exchange, Prober, Timing};
 use serde_json::{Map, Value};
 
 use self::list::ListCheck;
@@ -32,7 +33,7 @@ use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK, default_component};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 use crate::list_file::{ColumnOptions, ListFile, ReadingOptions};
 
-const DEFAULT_TIMEOUT: &str = "2500ms";
+const DEFAULT_TIMEOUT: &str = "10s";
 
 /// Try a check on a service or a list from this machine, without a node
 ///
@@ -73,7 +74,7 @@ pub struct Options {
     /// The name for the header Host and for TLS, like `service.name`; the default is the URL's host
     #[arg(long)]
     name: Option<String>,
-    /// The time limit, like `checks.timeout_ms`; the default is that of a cluster with default settings
+    /// The time limit, like `checks.timeout_ms`; the default is that of a cluster with rounds of 40 s or more
     #[arg(long, value_name = "DURATION", default_value = DEFAULT_TIMEOUT, value_parser = duration_ms)]
     timeout: u64,
     /// Repeat the request of an earlier run, which printed this seed; the default is a random one
@@ -103,18 +104,25 @@ impl Options {
         url.require_transport(check.description.transport.unwrap_or(url.transport))?;
         let seed = self.seed.map_or_else(random_seed, Ok)?;
 
-        let (request, timeout) = (prepare(&check, &config, seed, prober)?, Duration::from_millis(self.timeout));
-        let exchange =
-            block_on(async { Ok(prober.exchange(url.transport, &url.endpoint, None, seed, &request, timeout).await) })?;
-        let verdict = match &exchange.reply {
-            Ok(reply) => {
-                let judged = exchange::judge(&check.policy, &config, std::slice::from_ref(reply));
-                finish_call("judge", judged, seed)?.first().copied().unwrap_or_default()
-            }
-            Err(verdict) => *verdict,
-        };
+        let request = prepare(&check, &config, seed, prober)?;
+        let timing = Timing::on_request(Duration::from_millis(self.timeout));
+        let visit =
+            block_on(async { Ok(prober.visit(url.transport, &url.endpoint, None, seed, &request, timing).await) })?;
+        let mut fault = None;
+        let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
+            let judged = finish_call("judge", exchange::judge(&check.policy, &config, replies), seed);
+            judged.unwrap_or_else(|failure| {
+                fault = Some(failure);
+                Vec::new()
+            })
+        });
+        if let Some(failure) = fault {
+            return Err(failure);
+        }
 
-        let report = Report { url, description: check.description, config, seed, request, exchange, verdict };
+        let (first, second) = Hop::first(url.transport, &url.endpoint, &request);
+        let (hop, verdict) = (second.filter(|_| conclusion.request > 0).unwrap_or(first), conclusion.result.verdict);
+        let report = Report { url, description: check.description, config, seed, hop, exchange, verdict };
         self.output.print(&report.json(), |_| report.text())?;
         if let Some(hint) = report.hint() {
             note(&hint);
@@ -201,8 +209,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_time_limit_is_that_of_a_default_cluster() {
-        assert_eq!(duration_ms(DEFAULT_TIMEOUT).ok(), Some(Settings::default().check_timeout_ms()));
+    fn the_default_time_limit_is_that_of_a_cluster_with_long_rounds() {
+        let settings = Settings { interval_ms: 40_000, ..Settings::default() };
+        assert_eq!(duration_ms(DEFAULT_TIMEOUT).ok(), Some(settings.check_timeout_ms()));
     }
 
     #[test]

@@ -6,9 +6,12 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::instructions::Instructions;
 use super::result::{CheckOutcome, HostReason, Verdict};
 use crate::policies::decide::{Description, Evaluation, Fault, FaultKind, LogLine, Policy};
 
+/// The time limit of a check where no round shortens it, ms. pacman waits this long, and apt and dnf longer.
+pub const CLIENT_TIMEOUT_MS: u64 = 10_000;
 /// Most bytes of a reply's body that the host reads.
 pub const REPLY_BYTES: u32 = 64 << 10;
 /// Most bytes of all texts and bytes of a request.
@@ -84,8 +87,10 @@ impl Request {
         if !["GET", "HEAD", "POST"].contains(&self.method.as_str()) {
             return Some("the method must be GET, HEAD or POST".into());
         }
-        let is_path_byte = |byte: u8| byte.is_ascii_graphic() && !b"#<>`".contains(&byte);
-        if !self.path.starts_with('/') || !self.path.bytes().all(is_path_byte) {
+        if let Err(header) = Instructions::of(self) {
+            return Some(format!("the header `{header}` has an invalid value"));
+        }
+        if !is_path(&self.path) {
             return Some("the path must begin with `/`, and be percent-encoded".into());
         }
         self.headers.iter().find_map(|(name, value)| {
@@ -97,6 +102,14 @@ impl Request {
             Some(format!("the host sets the header `{reserved}` itself"))
         })
     }
+}
+
+pub(super) fn is_path_byte(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"#<>`".contains(&byte)
+}
+
+pub(super) fn is_path(path: &str) -> bool {
+    path.starts_with('/') && path.bytes().all(is_path_byte)
 }
 
 /// The answer of a service. `wit/check/check.wit` describes the fields.
@@ -112,6 +125,11 @@ pub struct Reply {
 }
 
 impl Reply {
+    /// The value of the first header with this name, which is in lower case.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
+    }
+
     /// Size of its headers and body, bytes.
     pub fn bytes(&self) -> usize {
         header_bytes(&self.headers) + self.body.len()

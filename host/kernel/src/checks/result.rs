@@ -193,6 +193,7 @@ host_reasons! {
     2018 CertificateNoNames Failed "certificate_no_names" "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
     2019 CertificateInvalid Failed "certificate_invalid" "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
     2020 CertificateSignature Failed "certificate_signature" "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
+    2021 NoAddress Failed "no_address" "the DNS gives no usable address for the name; check its records and its name servers";
     2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and the super may not check it";
     2102 NoRoute Unknown "no_route" "the checking machine has no route to the address";
     2103 Unresolved Unknown "unresolved" "the checking machine cannot resolve the name";
@@ -216,6 +217,25 @@ impl HostReason {
     /// the same name.
     pub const fn lacks_authority(self) -> bool {
         matches!(self, Self::CertificateUntrusted | Self::CertificateSignature | Self::NoAuthorities)
+    }
+
+    /// Whether the service answered in a way that no bad route explains.
+    pub(super) const fn is_wrong_answer(self) -> bool {
+        matches!(
+            self,
+            Self::Tls
+                | Self::TlsUnsupported
+                | Self::NotHttp
+                | Self::HeadersTooLong
+                | Self::CertificateExpired
+                | Self::CertificateName
+                | Self::CertificateUntrusted
+                | Self::CertificateAlgorithm
+                | Self::CertificatePurpose
+                | Self::CertificateNoNames
+                | Self::CertificateInvalid
+                | Self::CertificateSignature
+        )
     }
 
     /// The verdict with a value: the port for `PortNotAllowed` and `Refused`, the limit in µs for `Timeout`.

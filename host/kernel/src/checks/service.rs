@@ -11,6 +11,7 @@ use super::damping::Damping;
 use super::exchange::Transport;
 use super::failure::Failure;
 use super::pool::PoolPlace;
+use super::spot::SpotCheck;
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
@@ -34,6 +35,20 @@ pub struct Service {
     /// The scheme of its URL; `None` = that of the check, as always below feature level 7.
     #[n(3)]
     pub scheme: Option<Transport>,
+    /// `None` if it makes no difference, for a declared service, and below feature level 8.
+    #[n(4)]
+    pub spelling: Option<Spelling>,
+}
+
+/// What an operator wrote beyond the normal form of an endpoint. It matters to requests, but makes no other service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Spelling {
+    /// Whether the path ends with a slash.
+    #[n(0)]
+    pub has_final_slash: bool,
+    /// Whether the host's name ends with a dot, which keeps resolvers from trying their search domains.
+    #[n(1)]
+    pub has_final_dot: bool,
 }
 
 /// Why a service or an endpoint is invalid. The texts say how to write it.
@@ -74,8 +89,14 @@ impl Service {
             "" => String::new(),
             path => format!("/{path}"),
         };
-        let service = Self { port, path, name: normal_name(name), scheme: None };
+        let service = Self { port, path, name: normal_name(name), ..Self::default() };
         service.check().map(|()| service)
+    }
+
+    /// The path of its own URL. That is a folder, unless an operator wrote it without a final slash.
+    pub fn written_path(&self) -> String {
+        let is_folder = self.path.is_empty() || self.spelling.is_none_or(|spelling| spelling.has_final_slash);
+        if is_folder { format!("{}/", self.path) } else { self.path.clone() }
     }
 
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
@@ -180,11 +201,17 @@ impl Endpoint {
         let (address, path) = text.split_once('/').unwrap_or((text, ""));
         let (host, port) = address.rsplit_once(':').ok_or(ServiceError::Endpoint)?;
         let port = port.parse().map_err(|_| ServiceError::Port)?;
+        let mut service = Service::new(port, path, name)?;
+        let has_path = !service.path.is_empty();
+        let has_final_dot = host.ends_with('.');
+        if has_path || has_final_dot {
+            service.spelling = Some(Spelling { has_final_slash: has_path && path.ends_with('/'), has_final_dot });
+        }
         let host = match address.parse::<SocketAddr>() {
             Ok(address) => Host::Ip(address.ip().into()),
             Err(_) => Host::Name(normal_name(host)),
         };
-        let endpoint = Self { host, service: Service::new(port, path, name)? };
+        let endpoint = Self { host, service };
         endpoint.check().map(|()| endpoint)
     }
 
@@ -206,6 +233,28 @@ impl Endpoint {
         let mut endpoint = Self::parse(&format!("{address}/{path}"), name).map_err(as_url_error)?;
         endpoint.service.scheme = Some(*transport);
         Ok(endpoint)
+    }
+
+    /// The endpoint as all supers of a feature level store it.
+    pub fn at_level(mut self, level: FeatureLevel) -> Self {
+        if level < FeatureLevel::EIGHT {
+            self.service.spelling = None;
+        }
+        self
+    }
+
+    /// Whether both differ at most in their [`Spelling`].
+    pub fn is_same_service(&self, other: &Self) -> bool {
+        self.key() == other.key()
+            && self.service.name == other.service.name
+            && self.service.scheme == other.service.scheme
+    }
+
+    /// The name to resolve; `None` for an address.
+    pub fn lookup_name(&self) -> Option<String> {
+        let Host::Name(name) = &self.host else { return None };
+        let has_final_dot = self.service.spelling.unwrap_or_default().has_final_dot;
+        Some(if has_final_dot { format!("{name}.") } else { name.clone() })
     }
 
     /// How a check with this transport reaches the endpoint. Its scheme decides only whether TLS is used.
@@ -234,11 +283,7 @@ impl Endpoint {
     /// Its host, port and path, without a usual port. One server has the same place over HTTP and HTTPS, however it is written.
     pub fn place(&self) -> String {
         let is_usual = |(.., port): &(&str, Transport, Option<u16>)| *port == Some(self.service.port);
-        self.without_scheme(!SCHEMES.iter().any(is_usual))
-    }
-
-    fn without_scheme(&self, has_port: bool) -> String {
-        let address = if has_port { self.address() } else { self.host.to_string() };
+        let address = if SCHEMES.iter().any(is_usual) { self.host.to_string() } else { self.address() };
         address + &self.service.path
     }
 
@@ -280,7 +325,12 @@ impl fmt::Display for Endpoint {
         if let Some(scheme) = self.scheme_of_usual_port().or(self.service.scheme.map(Transport::name)) {
             write!(f, "{scheme}://")?;
         }
-        f.write_str(&self.without_scheme(self.scheme_of_usual_port().is_none()))
+        let spelling = self.service.spelling.unwrap_or_default();
+        write!(f, "{}{}", self.host, if spelling.has_final_dot { "." } else { "" })?;
+        if self.scheme_of_usual_port().is_none() {
+            write!(f, ":{}", self.service.port)?;
+        }
+        write!(f, "{}{}", self.service.path, if spelling.has_final_slash { "/" } else { "" })
     }
 }
 
@@ -313,6 +363,12 @@ pub struct ServiceData {
     /// If the endpoint has a name: an address at which it passed its last check. Load balancers get this instead of the name.
     #[n(12)]
     pub resolved: Option<Ip>,
+    /// Likewise, an address of IPv6. `None` below feature level 8.
+    #[n(13)]
+    pub resolved_ipv6: Option<Ip>,
+    /// Its last check outside of the rounds, until they take over.
+    #[n(14)]
+    pub spot: Option<SpotCheck>,
     // The remaining fields are `None` from feature level 7 on.
     #[n(3)]
     pub(crate) has_passed: Option<bool>,
@@ -385,13 +441,14 @@ impl Profile {
         let mut data = self.service.take().unwrap_or_default();
         change(&mut self.ip, &mut data);
         self.service = Some(data).filter(|data| data.declared.is_some() || data.approved.is_some());
-        if self.endpoint() != before
-            && let Some(data) = &mut self.service
-        {
+        let is_same = self.endpoint().zip(before).is_some_and(|(after, before)| after.is_same_service(&before));
+        if !is_same && let Some(data) = &mut self.service {
             data.since = settled;
+            data.spot = None;
             data.place = None;
             data.withdrawn = None;
             data.resolved = None;
+            data.resolved_ipv6 = None;
             data.has_passed = None;
         }
     }
@@ -406,6 +463,7 @@ impl Profile {
             && let Some(data) = &mut self.service
         {
             data.since = settled;
+            data.spot = None;
         }
     }
 }
@@ -477,73 +535,4 @@ impl State {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_service_is_read_as_people_write_it() {
-        for path in ["debian/pool", "/debian/pool", "/debian/pool/"] {
-            let service = Service::new(80, path, "Mirror.Example.org.").unwrap();
-            assert_eq!((service.path.as_str(), service.name.as_str()), ("/debian/pool", "mirror.example.org"));
-        }
-        assert_eq!(Service::new(80, "/", ""), Ok(Service { port: 80, ..Service::default() }));
-    }
-
-    #[test]
-    fn texts_that_could_change_a_request_or_a_config_are_refused() {
-        for path in ["/a b", "/a;}", "/a\r\nx: y", "/../admin", "/a//b", "/a?b", "/%2e%2e", "/$host", &"a".repeat(128)]
-        {
-            assert_eq!(Service::new(80, path, ""), Err(ServiceError::Path), "{path}");
-        }
-        for name in ["a b", "a;}", "a..b", "-a.org", "127.0.0.1", "0x7f000001", "a.org:80", "ü.org", &"a".repeat(64)] {
-            assert_eq!(Service::new(80, "", name), Err(ServiceError::Name), "{name}");
-        }
-        assert_eq!(Service::new(0, "", ""), Err(ServiceError::Port));
-    }
-
-    #[test]
-    fn a_url_has_a_scheme_that_decides_about_tls() {
-        let parse = |text| Endpoint::parse(text, "");
-        for text in
-            ["http://a.org/debian", "https://[2001:db8::1]", "https://a.org:8443/x", "ntp://a.org", "udp://a.org:53"]
-        {
-            assert_eq!(parse(text).unwrap().to_string(), text);
-        }
-        let [plain, secure] = ["HTTP://A.org:80/debian/", "https://a.org/debian"].map(|text| parse(text).unwrap());
-        assert_eq!([plain.place(), secure.place()], ["a.org/debian"; 2]);
-        for text in ["tls://a.org:443/debian", "a.org:80/debian"] {
-            assert_eq!(parse(text).map(|it| (it.place(), it.to_string())), Ok((plain.place(), text.into())));
-        }
-        assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Https)), [Transport::Http, Transport::Https]);
-        assert_eq!([&plain, &secure].map(|it| it.transport(Transport::Tcp)), [Transport::Tcp, Transport::Tls]);
-        assert_eq!(parse("rsync://a.org/debian"), Err(ServiceError::Scheme));
-        assert_eq!(parse("tcp://a.org"), Err(ServiceError::Port));
-        for text in ["http://", "http://user@a.org", "http://a.org/?x", "http://a b.org"] {
-            assert_eq!(parse(text), Err(ServiceError::Url), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_follower_can_offer_tls_but_not_refuse_it() {
-        let declared = |scheme, level| {
-            Service { scheme: Some(scheme), ..Service::default() }.as_declared_at(level).unwrap().scheme
-        };
-        assert_eq!(declared(Transport::Https, FeatureLevel::NEWEST), Some(Transport::Https));
-        assert_eq!(
-            [declared(Transport::Http, FeatureLevel::NEWEST), declared(Transport::Https, FeatureLevel::SIX)],
-            [None; 2]
-        );
-    }
-
-    #[test]
-    fn an_endpoint_is_shown_as_it_is_read() {
-        for text in ["192.0.2.1:80", "[2001:db8::1]:443/debian", "time.example.org:123"] {
-            assert_eq!(Endpoint::parse(text, "").unwrap().to_string(), text);
-        }
-        assert_eq!(Endpoint::parse("[::ffff:192.0.2.1]:80", "").unwrap().to_string(), "192.0.2.1:80");
-        for text in ["example.org", "2001:db8::1:80", "127.1:80", ":80"] {
-            assert_eq!(Endpoint::parse(text, ""), Err(ServiceError::Endpoint), "{text}");
-        }
-        assert_eq!(Endpoint::parse("example.org:65536", ""), Err(ServiceError::Port));
-    }
-}
+mod tests;

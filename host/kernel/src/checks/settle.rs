@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::addresses;
 use super::common_cause::Evidence;
 use super::damping::Damping;
 use super::finding::Finding;
@@ -14,7 +15,7 @@ use crate::policies::decide::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
-use crate::{ClusterEvent, Effects, FeatureLevel, Ip, Mode, RoundRecord, SlotRecord, State};
+use crate::{ClusterEvent, Effects, FeatureLevel, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the seats and the queue change.
@@ -64,13 +65,16 @@ impl State {
         let usual_times = evidence.usual_times();
         self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
         self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), fx);
+        self.review_spot_checks(&findings, checks.base, fx);
 
+        let has_ipv6_pass = addresses::has_ipv6_pass(checks);
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             let failure = failures.get(at).copied().flatten();
             let Some(data) = member.profile.service.as_deref() else { continue };
             let mut patience_used = data.patience_used;
             let mut resolved = data.resolved;
+            let mut resolved_ipv6 = data.resolved_ipv6;
             if report.excuse(at, false).is_some_and(|excuse| excuse.kind == ExcuseKind::Patience) {
                 patience_used = patience_used.saturating_add(1);
             }
@@ -78,19 +82,22 @@ impl State {
                 let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
                 member.hot.passed_by = passes.fold(0, |seats, (seat, _)| seats | bit(seat));
                 if matches!(data.approved, Some(Endpoint { host: Host::Name(_), .. })) && data.since < checks.base {
-                    resolved = resolved_address(checks, at, resolved);
+                    resolved = addresses::resolved(checks, at, resolved);
+                    resolved_ipv6 = addresses::resolved_ipv6(checks, at, resolved_ipv6, has_ipv6_pass);
                 }
                 // A service that passes only now and then would otherwise never get a strike.
                 if Damping::is_steady(data.damping, &self.meta.settings, report.round) {
                     patience_used = 0;
                 }
             }
-            if (data.failure != failure || data.patience_used != patience_used || data.resolved != resolved)
+            let has_moved = data.resolved != resolved || data.resolved_ipv6 != resolved_ipv6;
+            if (data.failure != failure || data.patience_used != patience_used || has_moved)
                 && let Some(data) = &mut member.profile.service
             {
                 data.failure = failure;
                 data.patience_used = patience_used;
                 data.resolved = resolved;
+                data.resolved_ipv6 = resolved_ipv6;
                 fx.store_profile(*node, member);
             }
         }
@@ -149,12 +156,4 @@ impl State {
             }
         }
     }
-}
-
-/// The address to publish for a name that has passed. A super reports one only if it differs from `known`. That stays while it
-/// passes at any super, so that load balancers are not reloaded for a name that leads each super elsewhere.
-fn resolved_address(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
-    let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
-    let addresses = passes.filter_map(|(seat, _)| checks.address_of(seat, at).or(known));
-    addresses.min_by_key(|ip| (matches!(ip, Ip::V6(_)), Some(*ip) != known))
 }

@@ -6,9 +6,13 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use super::addresses;
+use super::ipv6::Ipv6Results;
 use super::report::CheckColumns;
 use super::result::{CheckOutcome, HostReason, Verdict};
 use super::service::{Endpoint, Host, Service};
+use super::visit::Conclusion;
+use super::walk::Controls;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::members::{Absence, Member};
 use crate::round::Indexed;
@@ -31,6 +35,9 @@ pub struct Targets {
     holders: BTreeMap<(Host, u16), usize>,
     /// The address that was tried for each position; `None` below feature level 6, where reports have no addresses.
     tried: Option<Vec<Option<Ip>>>,
+    /// `None` below feature level 8.
+    ipv6: Option<Ipv6Results>,
+    pub(super) controls: Controls,
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +49,7 @@ struct KnownService {
     is_listed: bool,
     /// For a name: the address that the cluster has for it, if any. `None` for an address, and below feature level 7.
     resolved: Option<Option<Ip>>,
+    resolved_ipv6: Option<Ip>,
 }
 
 impl Targets {
@@ -56,6 +64,7 @@ impl Targets {
                 let publishes_address = matches!(endpoint.host, Host::Name(_)) && state.has_level(FeatureLevel::SEVEN);
                 services.push(Some(KnownService {
                     resolved: member.profile.service.as_ref().map(|data| data.resolved).filter(|_| publishes_address),
+                    resolved_ipv6: member.profile.service.as_ref().and_then(|data| data.resolved_ipv6),
                     endpoint,
                     is_approved: member.profile.approved_endpoint().is_some(),
                     is_in_pool: member.profile.place().is_some(),
@@ -73,7 +82,8 @@ impl Targets {
             }
         }
         let tried = if state.has_level(FeatureLevel::SIX) { Some(alloc::vec![None; queue.len()]) } else { None };
-        Self { services, holders, tried }
+        let ipv6 = if state.has_level(FeatureLevel::EIGHT) { Some(Ipv6Results::new(queue.len())) } else { None };
+        Self { services, holders, tried, ipv6, controls: Controls::of(state, queue) }
     }
 
     pub(super) fn is_listed(&self, position: usize) -> bool {
@@ -84,6 +94,25 @@ impl Targets {
         if let Some(tried) = self.tried.as_mut().and_then(|tried| tried.get_mut(position)) {
             *tried = Some(ip);
         }
+    }
+
+    /// Notes the addresses of a check.
+    pub(super) fn note_conclusion(&mut self, position: usize, conclusion: &Conclusion) {
+        let Some(Some(service)) = self.services.get(position) else { return };
+        if let Host::Name(_) = service.endpoint.host
+            && let Some(ipv6) = &mut self.ipv6
+        {
+            ipv6.add(position, conclusion, service.resolved_ipv6);
+        }
+        let passed = addresses::preferred(conclusion.passed.iter().copied(), service.resolved.flatten());
+        if let Some(ip) = passed.or(conclusion.address.map(|address| address.ip().into())) {
+            self.note_tried(position, ip);
+        }
+    }
+
+    /// `None` if there is nothing to report.
+    pub(super) fn ipv6_results(&self) -> Option<Ipv6Results> {
+        self.ipv6.clone().filter(|ipv6| !ipv6.is_empty())
     }
 
     /// The addresses for these results. If there are too many, those come first that bring a member into the pool.

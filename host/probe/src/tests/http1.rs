@@ -39,7 +39,7 @@ async fn a_request_has_the_name_and_the_prefix_of_the_endpoint() {
     let reply = ask(Transport::Http, &endpoint, &request).await.unwrap();
     let expected = format!(
         "GET /debian/lastsync?a=%22b%22 HTTP/1.1\r\nhost: mirror.example.org:{port}\r\nconnection: close\r\n\
-         accept-encoding: identity\r\nuser-agent: pingward/{}\r\n\r\n",
+         accept-encoding: identity\r\naccept: */*\r\nuser-agent: pingward/{}\r\n\r\n",
         env!("CARGO_PKG_VERSION")
     );
     assert_eq!(String::from_utf8(reply.body).unwrap(), expected);
@@ -115,7 +115,7 @@ async fn a_reply_to_head_has_no_body() {
 }
 
 #[tokio::test]
-async fn a_redirect_is_not_followed_and_a_body_is_not_decompressed() {
+async fn a_redirect_is_not_followed_unasked_and_a_body_is_not_decompressed() {
     let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let location = other.local_addr().unwrap();
     let response = format!("HTTP/1.1 302 Found\r\nlocation: http://{location}/\r\ncontent-encoding: gzip\r\n\r\nraw");

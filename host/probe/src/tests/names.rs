@@ -9,11 +9,7 @@ use futures_util::FutureExt as _;
 use kernel::checks::filter::Network;
 
 use super::*;
-use crate::resolver::{Found, MAX_LOOKUPS, lookups_within};
-
-fn resolving(look_up: impl Fn(&str) -> Found + Send + Sync + 'static) -> Prober {
-    Prober { resolver: Resolver::new(look_up), ..Prober::new() }
-}
+use crate::resolver::{MAX_LOOKUPS, lookups_within};
 
 fn loopback(last: u8) -> IpAddr {
     [127, 0, 0, last].into()
@@ -54,11 +50,11 @@ async fn a_name_is_resolved_once_for_each_exchange_and_tested_each_time() {
     let prober = resolving(move |_| match lookups.fetch_add(1, Ordering::Relaxed) {
         0 => Ok(vec![loopback(2), loopback(1)]),
         1 => Ok(vec![loopback(2)]),
-        2 => Ok(Vec::new()),
+        2 => Ok(vec![[0, 0, 0, 0].into()]),
         _ => Err(HostReason::NoSuchName),
     });
     let (endpoint, filter) = (endpoint(&format!("a.example:{port}")), allowing(loopback(1)));
-    let errors = [HostReason::AddressNotAllowed, HostReason::Unresolved, HostReason::NoSuchName];
+    let errors = [HostReason::AddressNotAllowed, HostReason::NoAddress, HostReason::NoSuchName];
     for expected in [Ok(204)].into_iter().chain(errors.map(|reason| Err(reason.into()))) {
         let exchange = prober.exchange(Transport::Http, &endpoint, Some(&filter), SEED, &get(0), PATIENT).await;
         assert_eq!(exchange.reply.map(|reply| reply.status), expected);
@@ -77,9 +73,8 @@ async fn a_slow_resolver_occupies_one_thread_for_each_name_up_to_a_limit() {
     });
     let names: Vec<String> = (0..MAX_LOOKUPS).map(|number| format!("n{number}.example")).collect();
     for _ in 0..3 {
-        let (endpoint, timeout) = (endpoint("n0.example:80"), Duration::from_millis(5));
-        let exchange = prober.exchange(Transport::Http, &endpoint, None, SEED, &get(0), timeout).await;
-        assert_eq!(exchange, Exchange { reply: Err(HostReason::Unresolved.into()), duration_us: 0, address: None });
+        let timing = Timing::in_round(Duration::from_millis(5), Duration::ZERO);
+        assert_eq!(statuses(&prober, "n0.example:80", timing).await, [Err(HostReason::Unresolved.into())]);
     }
     let mut waiting: Vec<_> = names.iter().map(|name| prober.resolver.resolve(name).boxed()).collect();
     assert!(waiting.iter_mut().all(|lookup| lookup.now_or_never().is_none()));
@@ -125,24 +120,50 @@ fn lookups_that_hang_cannot_use_up_the_open_files() {
     assert_eq!([Some(1_024), Some(524_288), None].map(lookups_within), [128, MAX_LOOKUPS, MAX_LOOKUPS]);
 }
 
-#[tokio::test]
-async fn the_lowest_address_of_ipv4_is_tried_first_in_any_order_of_the_name_service() {
-    let port = answering("HTTP/1.1 204 No Content\r\n\r\n").await.service.port;
-    let _silent = TcpListener::bind((loopback(2), port)).await.unwrap();
-    let prober = resolving(|_| Ok(vec!["::ffff:127.0.0.2".parse().unwrap(), loopback(2), loopback(1)]));
-    let endpoint = endpoint(&format!("a.example:{port}"));
-    let exchange = prober.exchange(Transport::Http, &endpoint, None, SEED, &get(0), PATIENT).await;
-    assert_eq!(exchange.address, Some((loopback(1), port).into()));
+/// What each address of an endpoint answers.
+async fn statuses(prober: &Prober, text: &str, timing: Timing) -> Vec<Result<u16, Verdict>> {
+    let visit = prober.visit(Transport::Http, &endpoint(text), None, SEED, &get(0), timing).await;
+    visit.attempts.into_iter().flat_map(|attempt| attempt.replies).map(|reply| Ok(reply?.status)).collect()
+}
+
+async fn working_name() -> String {
+    format!("a.example.:{}", answering("HTTP/1.1 204 No Content\r\n\r\n").await.service.port)
 }
 
 #[tokio::test]
-async fn a_timeout_after_a_slow_lookup_is_not_the_members_failure() {
-    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = endpoint(&format!("a.example:{}", silent.local_addr().unwrap().port()));
-    let prober = resolving(|_| {
-        std::thread::sleep(IMPATIENT / 2);
-        Ok(vec![loopback(1)])
+async fn every_address_is_asked_once_in_any_order_of_the_name_service() {
+    let name = working_name().await;
+    let second = TcpListener::bind((loopback(2), endpoint(&name).service.port)).await.unwrap();
+    tokio::spawn(async move {
+        let (mut stream, _) = second.accept().await?;
+        read_head(&mut stream).await?;
+        stream.write_all(b"HTTP/1.1 404 Not Found\r\n\r\n").await
     });
-    let exchange = prober.exchange(Transport::Http, &endpoint, None, SEED, &get(0), IMPATIENT).await;
-    assert_eq!(exchange.reply, Err(HostReason::Unresolved.into()));
+    let prober = resolving(|_| Ok(vec!["::ffff:127.0.0.2".parse().unwrap(), loopback(2), loopback(1)]));
+    assert_eq!(statuses(&prober, &name, Timing::on_request(PATIENT)).await, [Ok(204), Ok(404)]);
+}
+
+#[tokio::test]
+async fn a_lookup_keeps_the_final_dot_and_does_not_use_the_time_of_the_service() {
+    let prober = resolving(|name| {
+        std::thread::sleep(IMPATIENT);
+        if name == "a.example." { Ok(vec![loopback(1)]) } else { Err(HostReason::NoSuchName) }
+    });
+    assert_eq!(statuses(&prober, &working_name().await, Timing::on_request(IMPATIENT)).await, [Ok(204)]);
+}
+
+#[tokio::test]
+async fn the_last_addresses_serve_while_a_lookup_hangs_and_not_after_it_fails() {
+    let (answer, answers) = mpsc::channel();
+    let answers = Mutex::new(answers);
+    let prober = resolving(move |_| answers.lock().unwrap().recv().unwrap_or(Err(HostReason::Busy)));
+    let (name, patient) = (working_name().await, Timing::on_request(PATIENT));
+    answer.send(Ok(vec![loopback(1)])).unwrap();
+    assert_eq!(statuses(&prober, &name, patient).await, [Ok(204)]);
+    let hurried = Timing { lookup_wait: Duration::ZERO, ..patient };
+    assert_eq!(statuses(&prober, &name, hurried).await, [Ok(204)]);
+    let mut lookup = prober.resolver.start("a.example.").unwrap();
+    answer.send(Err(HostReason::Unresolved)).unwrap();
+    lookup.changed().await.unwrap();
+    assert_eq!(statuses(&prober, &name, hurried).await, [Err(HostReason::NoAddress.into())]);
 }

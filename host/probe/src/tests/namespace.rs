@@ -86,7 +86,6 @@ async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
     if is_inside(firewall) {
         let resolver = Resolver::new(|_| Ok(vec![[127, 0, 0, 2].into(), [127, 0, 0, 3].into()]));
         let prober = Prober { resolver, ..Prober::new() };
-        // The lower address is tried first.
         let tcp = TcpListener::bind("127.0.0.3:0").await.unwrap();
         let port = tcp.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -106,12 +105,12 @@ async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
 }
 
 #[tokio::test]
-async fn only_an_answer_of_the_name_server_makes_a_missing_name_the_members_failure() {
+async fn a_name_without_an_address_fails_whatever_the_name_server_answers() {
     let files = "mount -t tmpfs none /mnt; echo nameserver 127.0.0.1 >/mnt/a; echo hosts: dns >/mnt/b
         mount --bind /mnt/a /etc/resolv.conf; mount --bind /mnt/b /etc/nsswitch.conf";
     if is_inside(files) {
-        assert_reason("a.example:80", HostReason::Unresolved).await;
-        for (code, reason) in [(2, HostReason::Unresolved), (3, HostReason::NoSuchName)] {
+        assert_reason("a.example:80", HostReason::NoAddress).await;
+        for (code, reason) in [(0, HostReason::NoAddress), (2, HostReason::NoAddress), (3, HostReason::NoSuchName)] {
             let server = tokio::net::UdpSocket::bind("127.0.0.1:53").await.unwrap();
             let answer = async {
                 let mut message = [0; 512];

@@ -209,3 +209,15 @@ async fn a_new_authority_is_read_at_a_reload_and_after_an_untrusted_certificate(
         assert!(ask().await.is_ok(), "{is_reloaded}");
     }
 }
+
+#[tokio::test]
+async fn a_redirect_to_https_verifies_the_certificate() {
+    let authority = authority("ours");
+    for (name, expected) in [("a.example", Ok(200)), ("b.example", Err(HostReason::CertificateName.into()))] {
+        let port = serve_tls(&valid_for(name), &authority, &TLS13).await.service.port;
+        let mut first = redirecting(&format!("https://a.example:{port}/")).await;
+        first.service.name = "a.example".into();
+        let reply = ask_with(&trusting(&authority), Transport::Http, &first, &following("to-https")).await;
+        assert_eq!(reply.map(|reply| reply.status), expected);
+    }
+}

@@ -50,6 +50,7 @@ pub async fn keys(
 
 /// Reads the fields of a request that say what a new member gets.
 pub fn parse_terms(
+    app: &App,
     class: Option<u32>,
     owner: Option<&str>,
     endpoint: Option<&str>,
@@ -61,7 +62,7 @@ pub fn parse_terms(
     Ok(Terms {
         class: class.unwrap_or(0),
         owner: owner.map(|owner| parse_id("owner", owner)).transpose()?,
-        endpoint: endpoint.map(|endpoint| parse_endpoint(endpoint, server_name)).transpose()?,
+        endpoint: endpoint.map(|endpoint| parse_endpoint(app, endpoint, server_name)).transpose()?,
     })
 }
 
@@ -79,7 +80,8 @@ pub async fn admit(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<AdmitBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let terms = parse_terms(body.class, body.owner.as_deref(), body.endpoint.as_deref(), body.server_name.as_deref())?;
+    let terms =
+        parse_terms(&app, body.class, body.owner.as_deref(), body.endpoint.as_deref(), body.server_name.as_deref())?;
     decide(&app, by, body.reason, Operation::Admit { node, terms }).await
 }
 

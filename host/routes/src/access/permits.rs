@@ -42,7 +42,7 @@ pub async fn issue_permit(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let IssuePermit { digest, role, valid_ms, uses, class, owner, endpoint, server_name, reason } = body;
     let digest = parse_id("digest", &digest)?;
-    let terms = parse_terms(class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
+    let terms = parse_terms(&app, class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
     let permit = |role| Operation::IssuePermit { digest, role, valid_ms };
     let operation = match role {
         PermitRole::Follower => Operation::Invite { digest, valid_ms, uses: uses.unwrap_or(1), terms },

@@ -28,16 +28,19 @@ pub async fn approve_endpoint(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<EndpointBody>,
 ) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
-    let endpoint = parse_endpoint(&body.endpoint, body.server_name.as_deref())?;
+    let endpoint = parse_endpoint(&app, &body.endpoint, body.server_name.as_deref())?;
     set_endpoint(&app, by, body.reason, node, Some(endpoint)).await
 }
 
 /// Reads the fields `endpoint` and `server_name` of a request.
-pub fn parse_endpoint(endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
-    Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
-        let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
-        Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
-    })
+pub fn parse_endpoint(app: &App, endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
+    let level = app.part.group.read(|state| state.meta.level);
+    Endpoint::parse(endpoint, server_name.unwrap_or_default()).map(|endpoint| endpoint.at_level(level)).map_err(
+        |error| {
+            let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
+            Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
+        },
+    )
 }
 
 /// Withdraws the approval of a member's endpoint.

@@ -8,11 +8,12 @@ use kernel::checks::exchange::{Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
+use kernel::checks::visit::Conclusion;
 use kernel::policies::decide::Slot;
 use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
 use policy::Admitted;
-use probe::{Exchange, Prober};
+use probe::{Prober, Timing};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tonic::Status;
@@ -156,17 +157,12 @@ impl Trial {
         getrandom::fill(&mut seed).map_err(busy)?;
         let requests = spawn_blocking(move || preparing.prepare(&[seed])).await.map_err(busy)?;
         let request = requests.ok().and_then(|mut requests| requests.pop()).ok_or(HostReason::Fault)?;
-        let Exchange { reply, duration_us, address } =
-            prober.exchange(self.transport, &endpoint, Some(&filter), seed, &request, self.timeout).await;
-        let verdict = match reply {
-            Ok(reply) => {
-                let mut judged = spawn_blocking(move || component.judge(&[reply], &[], || true)).await.map_err(busy)?;
-                judged.verdicts.pop().ok_or(HostReason::Fault)?
-            }
-            Err(verdict) => verdict,
-        };
+        let timing = Timing::on_request(self.timeout);
+        let visit = prober.visit(self.transport, &endpoint, Some(&filter), seed, &request, timing).await;
+        let conclude = move || visit.conclude(|replies| component.judge(replies, &[], || true).verdicts);
+        let Conclusion { result, address, .. } = spawn_blocking(conclude).await.map_err(busy)?;
         let resolved = address.filter(|_| matches!(endpoint.host, Host::Name(_))).map(|address| address.ip().into());
-        Ok((CheckResult { verdict, duration_us }, resolved))
+        Ok((result, resolved))
     }
 }
 

@@ -15,12 +15,12 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Seat;
 use kernel::checks::exchange::{self, Transport};
 use kernel::checks::filter::Filter;
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
-use kernel::checks::service::Endpoint;
-use probe::Prober;
+use kernel::checks::result::{CheckOutcome, HostReason};
+use kernel::checks::service::{Endpoint, text_with_address};
+use probe::{Exchange, Prober, Timing};
 use serde_json::{Value, json};
 
-use super::report::{redirect_target, result_json, time_hint};
+use super::report::{redirect_hint, redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
 use crate::list_file::{ListFile, SkippedLines};
@@ -51,7 +51,9 @@ struct Row {
     outcome: CheckOutcome,
     view: CheckView,
     address: Option<std::net::SocketAddr>,
+    has_several_addresses: bool,
     redirect: Option<String>,
+    redirect_hint: Option<&'static str>,
 }
 
 impl ListCheck {
@@ -114,22 +116,22 @@ impl ListCheck {
         let Target { line, endpoint, transport, check } = target;
         let seed = random_seed()?;
         let request = prepare(check, &self.config, seed, &self.prober)?;
-        let exchange = self.prober.exchange(transport, &endpoint, None, seed, &request, self.timeout).await;
-        let verdict = match &exchange.reply {
-            // As on a super, a reply that makes the check fail costs only its own result.
-            Ok(reply) => {
-                let judged = exchange::judge_each(&check.policy, &self.config, std::slice::from_ref(reply), || true);
-                judged.verdicts.first().copied().unwrap_or_else(|| HostReason::Fault.into())
-            }
-            Err(verdict) => *verdict,
-        };
-        let result = CheckResult { verdict, duration_us: exchange.duration_us };
+        let visit =
+            self.prober.visit(transport, &endpoint, None, seed, &request, Timing::on_request(self.timeout)).await;
+        let has_several_addresses = visit.reached().count() > 1;
+        // As on a super, a reply that makes the check fail costs only its own result.
+        let (exchange, conclusion) = Exchange::deciding(visit, |replies| {
+            exchange::judge_each(&check.policy, &self.config, replies, || true).verdicts
+        });
+        let result = conclusion.result;
         Ok(Row {
             line,
             url: endpoint.to_string(),
-            outcome: verdict.outcome,
+            outcome: result.verdict.outcome,
             view: CheckView::of(Seat(0), None, result, &check.description.reasons),
             address: exchange.address,
+            has_several_addresses,
+            redirect_hint: exchange.reply.as_ref().ok().and_then(redirect_hint),
             redirect: exchange.reply.as_ref().ok().and_then(redirect_target),
         })
     }
@@ -149,9 +151,10 @@ fn count(rows: &[Row], outcome: CheckOutcome) -> usize {
 
 fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
     let mut columns = Columns::new(&["result", "line", "url", "time", "cause"]).hiding_first(&["time", "line"]);
-    for Row { line, url, view, redirect, .. } in rows {
+    for Row { line, url, outcome, view, address, has_several_addresses, redirect, .. } in rows {
         let target = redirect.as_ref().map(|target| format!("; redirects to {target}")).unwrap_or_default();
-        let cause = field(&view.text) + &target;
+        let failed_at = address.filter(|_| *has_several_addresses && *outcome == CheckOutcome::Failed);
+        let cause = text_with_address(&field(&view.text), failed_at.map(|address| address.ip().into())) + &target;
         columns.row([field(&view.outcome), field(line), url.clone(), rtt(view.duration_us), cause]);
     }
     let [passed, failed, unknown] =
@@ -174,7 +177,7 @@ fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
     })
 }
 
-/// Names the passes that a super with the default config would not repeat, and advises on times that were not found.
+/// Names the passes that a super with the default config would not repeat, and advises on times and redirects.
 fn hints(rows: &[Row]) -> Vec<String> {
     let (filter, passed) = (Filter::default(), rows.iter().filter(|row| row.outcome == CheckOutcome::Passed));
     let refusals: Vec<u16> = passed.filter_map(|row| Some(filter.permit(row.address?).err()?.reason)).collect();
@@ -187,5 +190,7 @@ fn hints(rows: &[Row]) -> Vec<String> {
         (HostReason::AddressNotAllowed, "an address", "checks.allow_networks"),
         (HostReason::PortNotAllowed, "a port", "checks.allow_ports"),
     ];
-    kinds.into_iter().filter_map(hint).chain(rows.iter().find_map(|row| time_hint(&row.view))).collect()
+    let time = rows.iter().find_map(|row| time_hint(&row.view));
+    let redirect = rows.iter().find_map(|row| row.redirect_hint).map(String::from);
+    kinds.into_iter().filter_map(hint).chain(time).chain(redirect).collect()
 }

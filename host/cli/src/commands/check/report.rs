@@ -4,8 +4,9 @@ use api::view::CheckView;
 use commands::text::{pairs, pluralize};
 use kernel::Seat;
 use kernel::base::format::hex;
-use kernel::checks::exchange::{Reply, Request, Seed};
+use kernel::checks::exchange::{Reply, Seed};
 use kernel::checks::filter::DEFAULT_PORTS;
+use kernel::checks::hop::{Hop, NotFollowed};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
 use kernel::policies::decide::Description;
@@ -23,7 +24,8 @@ pub struct Report {
     pub description: Description,
     pub config: String,
     pub seed: Seed,
-    pub request: Request,
+    /// The request that decided the result, before any redirect.
+    pub hop: Hop,
     pub exchange: Exchange,
     pub verdict: Verdict,
 }
@@ -51,7 +53,7 @@ impl Report {
     }
 
     pub fn json(&self) -> Value {
-        let request = &self.request;
+        let request = &self.hop.request;
         let reply = self.exchange.reply.as_ref().ok().map(|reply| {
             json!({
                 "status": Some(reply.status).filter(|status| *status != 0),
@@ -69,7 +71,7 @@ impl Report {
             "seed": seed_text(self.seed),
             "request": {
                 "method": Some(&request.method).filter(|method| !method.is_empty()),
-                "url": self.url.with_path(&request.path),
+                "url": self.hop.url(),
                 "headers": request.headers,
                 "bytes": request.body.len(),
             },
@@ -79,8 +81,8 @@ impl Report {
     }
 
     pub fn text(&self) -> String {
-        let (request, Description { name, version, .. }) = (&self.request, &self.description);
-        let target = format!("{} {}", request.method, self.url.with_path(&request.path));
+        let (request, Description { name, version, .. }) = (&self.hop.request, &self.description);
+        let target = format!("{} {}", request.method, self.hop.url());
         let mut rows = vec![("request", target.trim_start().to_owned())];
         let server_name = &self.url.endpoint.service.name;
         rows.extend((!server_name.is_empty()).then(|| ("", format!("host: {server_name}"))));
@@ -101,7 +103,7 @@ impl Report {
     /// `None` if the check asked for nothing.
     fn reply_text(&self, reply: &Reply) -> Option<String> {
         let status = self.url.transport.is_http().then(|| format!("status {}", reply.status));
-        let body = (self.request.reply_bytes > 0).then(|| body_text(&reply.body, reply.truncated));
+        let body = (self.hop.request.reply_bytes > 0).then(|| body_text(&reply.body, reply.truncated));
         status.into_iter().chain(body).reduce(|status, body| format!("{status}, {body}"))
     }
 
@@ -122,13 +124,8 @@ impl Report {
                     .into(),
             )
         } else if let Some(target) = reply.and_then(redirect_target) {
-            Some(format!("the service redirects to {target}"))
-        } else if reply.is_some_and(|reply| reply.status == 404) && self.request.path == "/" && !service.path.is_empty()
-        {
-            let path = &service.path;
-            Some(format!(
-                "the URL's path is a prefix; to request a file, move it to the config: {{\"path\":\"{path}\"}}"
-            ))
+            let cure = reply.and_then(redirect_hint).map(|hint| format!("; {hint}")).unwrap_or_default();
+            Some(format!("the service redirects to {target}{cure}"))
         } else {
             time_hint(&self.view())
         }
@@ -143,9 +140,15 @@ pub fn time_hint(view: &CheckView) -> Option<String> {
     reasons.contains(&view.text.as_deref()?).then(|| hint.into())
 }
 
+/// Advice for a redirect that another config would follow.
+pub fn redirect_hint(reply: &Reply) -> Option<&'static str> {
+    let hint = "to follow redirects to other hosts, add \"redirects\":\"any-host\" to the check's config";
+    (reply.not_followed() == Some(NotFollowed::OtherHost)).then_some(hint)
+}
+
 /// The start of the URL to which a reply redirects.
 pub fn redirect_target(reply: &Reply) -> Option<String> {
-    let (_, target) = reply.headers.iter().find(|(name, _)| name == "location")?;
+    let target = reply.header("location")?;
     (300..400).contains(&reply.status).then(|| format!("{target:.200}"))
 }
 
@@ -169,30 +172,33 @@ fn body_text(body: &[u8], truncated: bool) -> String {
 
 #[cfg(test)]
 mod tests {
+    use kernel::checks::exchange::Request;
+
     use super::*;
 
     fn report(url: &str, reply: Result<Reply, Verdict>, outcome: CheckOutcome) -> Report {
         let judged = Verdict { outcome, reason: 1, value: reply.as_ref().map_or(0, |reply| reply.status.into()) };
         let (name, version, reasons) = ("mine".into(), "1.0".into(), vec!["answered {number}".into()]);
+        let url = ServiceUrl::parse(url, "").unwrap();
+        let request = Request { method: "GET".into(), path: "/".into(), reply_bytes: 99, ..Request::default() };
         Report {
-            url: ServiceUrl::parse(url, "").unwrap(),
+            hop: Hop::first(url.transport, &url.endpoint, &request).0,
+            url,
             description: Description { name, version, reasons, ..Description::default() },
             config: "{}".into(),
             seed: [0xab; 32],
-            request: Request { method: "GET".into(), path: "/".into(), reply_bytes: 99, ..Request::default() },
             verdict: reply.as_ref().err().copied().unwrap_or(judged),
             exchange: Exchange { reply, duration_us: 1_200, address: Some(([192, 0, 2, 1], 80).into()) },
         }
     }
 
     #[test]
-    fn a_failure_shows_its_reason_the_request_and_a_likely_cause() {
+    fn a_failure_shows_its_reason_and_the_request() {
         let reply = Reply { status: 404, body: "no\n".into(), ..Reply::default() };
         let report = report("http://a.example/lastsync", Ok(reply), CheckOutcome::Failed);
         let expected = "failed: answered 404 (1.2 ms)\nrequest  GET http://a.example:80/lastsync/\naddress  192.0.2.1:80\n\
                         reply    status 404, 3 bytes: no\\n\nvalue    404\ncheck    mine 1.0\nconfig   {}\nseed     abab";
         assert!(report.text().starts_with(expected), "{}", report.text());
-        assert!(report.hint().unwrap().ends_with(r#"{"path":"/lastsync"}"#));
         let json = report.json();
         assert_eq!(
             (&json["outcome"], &json["value"], &json["reply"]["bytes"]),
@@ -220,6 +226,9 @@ mod tests {
         let mut parked = report("http://a.example", Ok(Reply::default()), CheckOutcome::Failed);
         parked.description.reasons = vec!["serves a web page instead of a time".into()];
         assert!(parked.hint().unwrap().contains("`time_after`"));
+        let mut moved = Reply { status: 302, headers: vec![("location".into(), "//b".into())], ..Reply::default() };
+        moved.mark_not_followed(NotFollowed::OtherHost);
+        assert!(report("http://a.example", Ok(moved), CheckOutcome::Failed).hint().unwrap().contains("any-host"));
         let misnamed = report("https://a.example", Err(HostReason::CertificateName.into()), CheckOutcome::Failed);
         assert!(misnamed.hint().unwrap().contains("`service.name`"));
     }

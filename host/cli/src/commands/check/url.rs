@@ -44,11 +44,6 @@ impl ServiceUrl {
             format!("begin the URL with {wanted}://, or change --component or --policy-config"),
         ))
     }
-
-    /// The URL of a request with this path.
-    pub fn with_path(&self, path: &str) -> String {
-        format!("{}://{}{}{path}", self.transport.name(), self.endpoint.address(), self.endpoint.service.path)
-    }
 }
 
 /// Names the part of a URL that is wrong.
@@ -102,7 +97,8 @@ mod tests {
             ("udp://a.example:1123", "udp://a.example:1123", NTP_CHECK),
         ] {
             let url = ServiceUrl::parse(text, "").unwrap();
-            assert_eq!((url.with_path("").as_str(), default_component(url.transport)), (full, component));
+            let found = format!("{}://{}{}", url.transport, url.endpoint.address(), url.endpoint.service.path);
+            assert_eq!((found.as_str(), default_component(url.transport)), (full, component));
         }
     }
 

@@ -17,6 +17,8 @@ use kernel::base::limits::REASON_CHARS;
 use kernel::base::plain;
 use kernel::base::text::decode;
 use kernel::checks::exchange::{Reply, Request, Seed, Transport};
+use kernel::checks::hop::Redirects;
+use kernel::checks::instructions::REDIRECTS;
 use kernel::checks::service::{Endpoint, Service, ServiceError};
 use probe::Prober;
 
@@ -33,7 +35,7 @@ const HOW_TO_SERVE: &str = "the owner writes the file with `pingward key show ow
 ///
 /// The owner serves the public key at /.well-known/pingward-owner, with the scheme, host and port of the node's URL.
 /// For a service that is not a web server, the file is at port 80 of its host. This command fetches the file from this
-/// machine, follows no redirect, shows the key, and asks.
+/// machine, shows the key, and asks. It follows a redirect only to HTTPS at the same host and path.
 ///
 /// From then on the node earns points. An operator can do this only once: afterwards, only that key changes the owner.
 #[derive(Debug, Args)]
@@ -86,7 +88,8 @@ impl VerifyOwner {
             None => {
                 let mut preview = pairs(&[("node", name.clone()), ("file", site.url()), ("key", owner.to_string())]);
                 if site.transport == Transport::Http && self.owner.is_none() {
-                    let warning = "warning: the key came without TLS; compare it with the one that the owner sent you";
+                    let warning =
+                        "warning: the request began without TLS; compare the key with the one that the owner sent you";
                     preview += &sentence(warning, 2);
                 }
                 self.confirm.preview(output, &preview)?;
@@ -134,8 +137,9 @@ impl Site {
     }
 
     async fn fetch_key(&self) -> Result<NodeId, Failure> {
+        let headers = vec![(REDIRECTS.into(), Redirects::ToHttps.name().into())];
         let request =
-            Request { method: "GET".into(), path: PATH.into(), reply_bytes: FILE_BYTES, ..Request::default() };
+            Request { method: "GET".into(), path: PATH.into(), headers, reply_bytes: FILE_BYTES, ..Request::default() };
         let prober = Prober::with_authorities(net::authorities::read_for_checks);
         let exchange = prober.exchange(self.transport, &self.endpoint, None, Seed::default(), &request, TIMEOUT).await;
         let reply = exchange.reply.map_err(|verdict| {
@@ -150,8 +154,8 @@ fn key_in_reply(reply: &Reply) -> Result<NodeId, Failure> {
     match (reply.status, redirect_target(reply)) {
         (_, Some(target)) => Err(Failure::new(
             format!("the host redirects to {target}"),
-            "a redirect proves nothing about this host: the owner serves the file without one, or you put the \
-             member's real URL into the list",
+            "only a redirect to HTTPS at the same host and path is followed: the owner serves the file there, or you \
+             put the member's real URL into the list",
         )),
         (200, _) if reply.truncated => {
             Err(Failure::new(format!("the file has more than {FILE_BYTES} bytes"), HOW_TO_SERVE))

@@ -39,7 +39,7 @@ impl Cluster {
         // With an existing data folder, the first round can still check the port of the earlier run.
         let earlier_port = self.read(|state| Some(state.members.get(&node)?.profile.declared_service()?.port));
         let mirror = self.start_mirror(earlier_port.flatten()).await?;
-        let service = Service { port: mirror.port(), path: String::new(), name: String::new(), scheme: None };
+        let service = Service { port: mirror.port(), ..Service::default() };
         self.mirrors.insert(node, mirror);
         Ok(service)
     }
@@ -55,8 +55,7 @@ impl Cluster {
                     lines.push(format!("guest       {name} declares a service, which is checked from now on"));
                 }
             } else if let Ok(mirror) = self.start_mirror(earlier_port).await {
-                let service =
-                    Service { port: mirror.port(), path: GUEST_PATH.into(), name: String::new(), scheme: None };
+                let service = Service { port: mirror.port(), path: GUEST_PATH.into(), ..Service::default() };
                 let endpoint = Endpoint { host: Host::Ip(super::LOOPBACK.into()), service };
                 if self.approve(node, Some(endpoint), "the follower declares no service").await {
                     self.mirrors.insert(node, mirror);

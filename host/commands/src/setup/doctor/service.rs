@@ -157,7 +157,9 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         | HostReason::CertificateSignature
         | HostReason::CertificateInvalid => "replace the certificate, and reload the service",
         HostReason::HeadersTooLong | HostReason::TlsUnsupported => "change the service's config, and reload it",
-        HostReason::NoSuchName => "restore the name, or ask the operator to approve another endpoint",
+        HostReason::NoSuchName | HostReason::NoAddress => {
+            "restore the name, or ask the operator to approve another endpoint"
+        }
         HostReason::AddressNotAllowed => {
             "ask the operator to add this network to checks.allow_networks, or to approve a public endpoint"
         }
@@ -219,8 +221,7 @@ mod tests {
         let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
         // The system rejects a name of this length without asking a server.
         for (name, is_reported) in [(String::new(), false), ("localhost".into(), false), ("x".repeat(300), true)] {
-            config.service =
-                Some(kernel::checks::service::Service { port: 80, path: String::new(), name, scheme: None });
+            config.service = Some(kernel::checks::service::Service { port: 80, name, ..Default::default() });
             let finding = check_name(&config).await;
             assert_eq!(finding.is_some_and(|finding| finding.detail.contains("does not resolve")), is_reported);
         }
