@@ -214,6 +214,8 @@ class MirrorList:
     redirects: str = ""
     # Rounds of an hour with the default time limit, instead of rounds of seconds.
     is_hourly: bool = False
+    # The first name server of curl and the super is silent, so a lookup outlasts the time limit of a check.
+    has_slow_lookups: bool = False
 
 
 LISTS = [
@@ -257,5 +259,6 @@ LISTS = [
         ],
         files={"/package": hashlib.sha256(PACKAGE).hexdigest()},
     ),
+    MirrorList("slow-lookups", HEALTHY, has_slow_lookups=True),
     MirrorList("hourly", [*HEALTHY, raw("six-seconds", OK + TIME, delay_seconds=6)], is_hourly=True),
 ]

@@ -59,7 +59,18 @@ def bracketed(address: str) -> str:
     return f"[{address}]" if ":" in address else address
 
 
-def start_server(command: list[str], address: tuple[str, int], log: Path, is_ready: Callable[[], bool] = lambda: True) -> None:
+def as_client(listed: mirrors.MirrorList, command: list[str]) -> list[str]:
+    """Gives a command the name servers of a list."""
+    if not listed.has_slow_lookups:
+        return command
+    config = f"nameserver {mirrors.SILENT}\nnameserver 127.0.0.1\n"
+    script = 'file=$(mktemp); echo "$0" >"$file"; mount --bind "$file" /etc/resolv.conf; exec "$@"'
+    return ["unshare", "--mount", "sh", "-ec", script, config, *command]
+
+
+def start_server(
+    command: list[str], address: tuple[str, int], log: Path, is_ready: Callable[[], bool] = lambda: True
+) -> None:
     with log.open("w") as output:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     deadline = time.monotonic() + START_SECONDS

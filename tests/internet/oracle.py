@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass
 
 from mirrors import MAX_AGE_HOURS, SECRET, Curl, Mirror, MirrorList
-from network import bracketed
+from network import as_client, bracketed
 
 # curl gives the first of two addresses half of this time.
 LIMIT_SECONDS = 20
@@ -40,7 +40,7 @@ def download(listed: MirrorList, mirror: Mirror, path: str, address: str | None 
     if address:
         command += ["--connect-to", f"{mirror.name}::{bracketed(address)}:", "--connect-timeout", "10"]
     command.append(mirror.listed_url.rstrip("/") + path if path else mirror.listed_url)
-    ended = subprocess.run(command, capture_output=True, check=False)
+    ended = subprocess.run(as_client(listed, command), capture_output=True, check=False)
     status, connections = map(int, ended.stderr.split())
     result = Curl(ended.returncode)
     if result == Curl.WORKS and not is_expected(listed, path, status, ended.stdout):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from mirrors import ALLOWED_NETWORKS, MAX_AGE_HOURS, SECRET, Curl, Mirror, MirrorList
-from network import START_SECONDS, start_server
+from network import START_SECONDS, as_client, start_server
 
 PROGRAM = os.environ["PINGWARD"]
 # A verdict rests on this many rounds in a row, so that one which changes between rounds is noticed.
@@ -85,7 +85,7 @@ class Super:
         options = [f"--grpc={address}:7000", f"--rest={address}:{port}"]
         options += [f"--set={key}={to_toml(value)}" for key, value in settings.items()]
         pingward("init", "--role", "super", "--dir", self.config.parent, *options)
-        command = [PROGRAM, "run", f"--config={self.config}"]
+        command = as_client(self.listed, [PROGRAM, "run", f"--config={self.config}"])
         start_server(command, self.rest, self.folder / "super.log", lambda: self.get("/readyz") is not None)
 
     def sync(self) -> None:
