@@ -18,7 +18,7 @@ fn neither_a_follower_nor_an_approval_nor_a_redirect_reaches_a_refused_address()
     let folder = tempfile::tempdir().unwrap();
     let checks = format!(
         "[checks]\nmode = \"observe\"\nallow_networks = [\"{ALLOWED}\"]\nallow_ports = {ports:?}\n\
-         [policy.check]\ncomponent = \"builtin:check-http\"\n"
+         [policy.check]\ncomponent = \"builtin:check-http\"\nconfig = {{ redirects = \"any-host\" }}\n"
     );
     let (site, _super) = start_super(folder.path(), &checks);
     let api = &site.api;
@@ -26,7 +26,7 @@ fn neither_a_follower_nor_an_approval_nor_a_redirect_reaches_a_refused_address()
         ("declared", None, "private or special"),
         ("named", Some(format!("localhost:{port}")), "private or special"),
         ("port", Some(on_refused_port.address.to_string()), "does not check port"),
-        ("redirect", Some(redirecting.address.to_string()), "302"),
+        ("redirect", Some(redirecting.address.to_string()), "a redirect to an address or port"),
         ("good", Some(good.address.to_string()), "answered 200"),
     ];
     let _followers = cases.each_ref().map(|(name, ..)| {

@@ -17,14 +17,6 @@ pub(super) fn preferred_ipv6(passed: impl Iterator<Item = Ip>, known: Option<Ip>
     preferred(passed.filter(|ip| matches!(ip, Ip::V6(_))), known)
 }
 
-impl ServiceData {
-    /// Takes the addresses at which its name passed one super's check. That super may lack IPv6, so none is withdrawn.
-    pub(crate) fn note_passed_addresses(&mut self, passed: &[Ip]) {
-        self.resolved = preferred(passed.iter().copied(), self.resolved).or(self.resolved);
-        self.resolved_ipv6 = preferred_ipv6(passed.iter().copied(), self.resolved_ipv6).or(self.resolved_ipv6);
-    }
-}
-
 /// The address for a name that has passed. A super reports one only if it differs from `known`.
 pub(super) fn resolved(checks: &CheckReport, at: usize, known: Option<Ip>) -> Option<Ip> {
     let passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);

@@ -116,7 +116,7 @@ impl Request {
 pub struct Reply {
     /// The seed of the request.
     pub seed: Seed,
-    /// The HTTP status; 0 for other transports. The host follows no redirect.
+    /// The HTTP status; 0 for other transports. The host follows redirects only on request.
     pub status: u16,
     /// HTTP headers: names in lower case, and values.
     pub headers: Vec<(String, String)>,

@@ -317,6 +317,7 @@ impl Comparison<'_> {
             withdrawn: _,
             damping: _,
             resolved: _,
+            resolved_ipv6: _,
             spot: _,
             has_passed: _,
             legacy_failure: _,
