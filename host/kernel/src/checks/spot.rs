@@ -25,6 +25,8 @@ use crate::{Digest, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId
 
 /// Most results in one command.
 pub const SPOT_BATCH: usize = 256;
+/// A due check without any answer is repeated this often, because the super's link or resolver may have lost it.
+const SILENCE_RETRIES: u8 = 2;
 
 /// See [`Command::SpotChecks`](crate::Command::SpotChecks).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -87,6 +89,8 @@ pub struct SpotCheck {
     pub policy: Digest,
     #[n(5)]
     pub result: CheckResult,
+    #[n(6)]
+    repetitions: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -94,7 +98,7 @@ pub struct SpotCheck {
 enum Status {
     #[n(0)]
     Latest,
-    /// A round that may be older disagrees. The result applies until the check is repeated.
+    /// It got no answer, or a round that may be older disagrees. The result applies until the check is repeated.
     #[n(1)]
     Disputed,
     /// A later round had the same outcome, and people read that. A pass still spares the member its
@@ -156,7 +160,9 @@ impl State {
             CheckOutcome::Failed => Observation::FailedCheck,
             CheckOutcome::Unknown => Observation::Unobserved,
         };
-        let condition = Condition::of(observation, None, false, self.is_in_maintenance(member, spot.time_ms));
+        // Only rounds test the super's link.
+        let is_doubtful = spot.result.verdict.is_silence();
+        let condition = Condition::of(observation, None, is_doubtful, self.is_in_maintenance(member, spot.time_ms));
         Some(RoundFacts { observation, condition, excuse: None })
     }
 
@@ -217,9 +223,13 @@ impl State {
                 continue;
             }
             let disputed = member.stored_spot_check().filter(|spot| spot.status == Status::Disputed);
+            let repetitions = disputed.map_or(0, |spot| spot.repetitions.saturating_add(1));
+            let is_retried =
+                result.verdict.is_silence() && repetitions < SILENCE_RETRIES && self.needs_spot_check(member);
             let spot = SpotCheck {
                 after: disputed.map_or(self.meta.settled, |spot| spot.after),
-                status: Status::Latest,
+                status: if is_retried { Status::Disputed } else { Status::Latest },
+                repetitions,
                 time_ms,
                 seat,
                 policy: checks.policy,

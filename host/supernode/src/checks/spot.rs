@@ -25,7 +25,7 @@ use crate::group::GroupError;
 
 /// Time between the starts of two checks of a batch, µs. 10,000 new rows take 40 s.
 const SPACING_US: u64 = 4_000;
-/// Pause before a check that this super could not carry out is retried.
+/// Pause before a member that is still due is checked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The reasons that say nothing about a service, and may be gone in a moment.
 const TRANSIENT: [HostReason; 3] = [HostReason::Busy, HostReason::NotPrepared, HostReason::WrongClock];
@@ -106,7 +106,7 @@ impl Checker {
     async fn check_due(&self, own: NodeId, due: Vec<NodeId>) -> Vec<NodeId> {
         let stored = async { self.propose_results(self.check_batch(own, &due).await?).await }.await;
         tracing::debug!(due = due.len(), ?stored, "spot checks ended");
-        if stored.ok() != Some(due.len() as u64) {
+        if self.inner.parts.group.read(|state| state.due_spot_checks().any(|node| due.binary_search(&node).is_ok())) {
             sleep(RETRY_PAUSE).await;
         }
         due

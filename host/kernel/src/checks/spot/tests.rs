@@ -103,6 +103,16 @@ fn a_row_that_does_not_pass_is_left_to_the_rounds() {
 }
 
 #[test]
+fn a_silent_row_is_tried_three_times_and_has_no_outage() {
+    let mut world = with_new_row();
+    for _ in 0..3 {
+        assert_eq!(due(&world), [row()]);
+        check(&mut world, row(), HostReason::NoAddress.into());
+    }
+    assert_eq!((shown(&world, row()), due(&world)), ((false, Condition::Doubtful, false), vec![]));
+}
+
+#[test]
 fn a_pass_ends_with_its_url_or_its_row_and_expires_without_results() {
     let ends: [fn(&mut World); 3] = [
         |world| sync(world, &["http://b.org"]),
