@@ -49,3 +49,4 @@ mod settings;
 mod spot_checks;
 mod super_faults;
 mod swaps;
+mod written_urls;

@@ -141,7 +141,7 @@ async fn an_operator_approves_and_withdraws_an_endpoint() {
         let approved = send(&rig.router, "one", ("PUT", &first), &body).await.json();
         assert_eq!(
             json!([approved["endpoint"], approved["server_name"]]),
-            json!(["mirror.example.org:443/pub", "mirror.example.org"])
+            json!(["mirror.example.org:443/pub/", "mirror.example.org"])
         );
     }
     let changes = rig.read("/v1/changes").await;
