@@ -337,6 +337,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Repo
         | PlantedBug::SettledTwice
         | PlantedBug::LostFiles
         | PlantedBug::LevelFive
+        | PlantedBug::LevelSeven
         | PlantedBug::LyingDisk
         | PlantedBug::LocalRead
         | PlantedBug::EarlyAnswer => {}
