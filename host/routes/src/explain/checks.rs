@@ -61,7 +61,9 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
     text.extend(endpoint);
     let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
         Passed => checks.round != explanation.round,
-        Failed => explanation.cause.is_none() || standing == Standing::Good && checks.round != explanation.round,
+        Failed => {
+            explanation.cause.is_none() || background.standing == Standing::Good && checks.round != explanation.round
+        }
         // The first line has the reason of enforced checks.
         Unknown => !checks.is_enforced(now.list.is_some()) || checks.supers.len() > 1,
     };
