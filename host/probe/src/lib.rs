@@ -19,7 +19,7 @@ mod udp;
 mod tests;
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{BoxFuture, join_all};
@@ -31,14 +31,18 @@ use kernel::checks::secret::Secret;
 use kernel::checks::service::{Endpoint, Host};
 use kernel::checks::visit::{Conclusion, Visit, select_addresses};
 use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
 use rustls_native_certs::CertificateResult;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::attempt::Plan;
 use crate::names::{LOOKUP_TIMEOUT, Names, Resolved};
 pub use crate::resolver::{Found, Resolver};
 use crate::tls::Authorities;
+
+/// Fewest and most sockets for the further addresses of all names. Between these, they get a quarter of the descriptors.
+const FURTHER_SOCKETS: (u64, u64) = (8, 4_096);
 
 /// The time limits of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +97,8 @@ pub struct Prober {
     authorities: Authorities,
     resolver: Resolver,
     names: Names,
+    /// Is sized at its first use, because a node raises its limit of open files while it starts.
+    further_sockets: Arc<OnceLock<Semaphore>>,
     /// What `User-Agent` says about the network; empty if there is none.
     network: Arc<Mutex<String>>,
     secret: Arc<Mutex<Option<Arc<Secret>>>>,
@@ -160,6 +166,10 @@ impl Prober {
                 Ok(addresses) => addresses,
                 Err(verdict) => return Visit { lookup_us, was_resolved, ..verdict.into() },
             };
+            let Some(_sockets) = self.reserve_sockets(addresses.len(), timing.lookup_wait).await else {
+                return Verdict::from(HostReason::Busy).into();
+            };
+            let lookup_us = micros(began.elapsed());
             let (first, second) = Hop::first(transport, endpoint, request);
             let agent = format!("{}{}", http1::AGENT, self.network.lock());
             let has_answer = (addresses.len() > 1).then(|| watch::Sender::new(false));
@@ -197,6 +207,15 @@ impl Prober {
     /// Whether a new lookup of a name gives addresses.
     pub fn resolves<'a>(&'a self, name: &'a str, within: Duration) -> BoxFuture<'a, bool> {
         Box::pin(async move { matches!(timeout(within, self.resolver.resolve(name)).await, Ok(Ok(_))) })
+    }
+
+    /// Callers limit their checks as if each had one socket, so further addresses need a limit of their own.
+    async fn reserve_sockets(&self, addresses: usize, within: Duration) -> Option<SemaphorePermit<'_>> {
+        let sockets = self.further_sockets.get_or_init(|| {
+            let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+            Semaphore::new((descriptors / 4).clamp(FURTHER_SOCKETS.0, FURTHER_SOCKETS.1) as usize)
+        });
+        timeout(within, sockets.acquire_many(addresses.saturating_sub(1) as u32)).await.ok()?.ok()
     }
 
     async fn resolve(&self, endpoint: &Endpoint, timing: Timing) -> Resolved {

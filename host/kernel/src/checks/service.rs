@@ -441,12 +441,21 @@ impl Profile {
         let mut data = self.service.take().unwrap_or_default();
         change(&mut self.ip, &mut data);
         self.service = Some(data).filter(|data| data.declared.is_some() || data.approved.is_some());
-        let is_same = self.endpoint().zip(before).is_some_and(|(after, before)| after.is_same_service(&before));
-        if !is_same && let Some(data) = &mut self.service {
+        let after = self.endpoint();
+        // Another spelling may repair a service, but the first sync after an upgrade must not empty the pool.
+        let is_same_service =
+            after.as_ref().zip(before.as_ref()).is_some_and(|(one, other)| one.is_same_service(other));
+        let keeps_place = is_same_service && self.place().is_some();
+        if after != before
+            && !keeps_place
+            && let Some(data) = &mut self.service
+        {
             data.since = settled;
             data.spot = None;
             data.place = None;
-            data.withdrawn = None;
+            if !is_same_service {
+                data.withdrawn = None;
+            }
             data.resolved = None;
             data.resolved_ipv6 = None;
             data.has_passed = None;

@@ -164,7 +164,8 @@ impl Visit {
         let mut deciding = None;
         for attempt in &self.attempts {
             let (request, verdict) = attempt.worst_verdict(verdicts);
-            let rank = Rank::of(verdict, attempt.is_reached);
+            // A wrong first reply counts even if the address refuses the second request.
+            let rank = Rank::of(verdict, attempt.is_reached || verdict.is_by_component());
             if deciding.is_none_or(|deciding| rank < deciding) {
                 deciding = Some(rank);
                 conclusion.result = CheckResult { verdict, duration_us: attempt.duration_us };

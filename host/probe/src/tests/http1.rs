@@ -164,8 +164,8 @@ async fn a_broken_response_is_the_members_failure() {
 async fn a_service_that_speaks_first_is_not_http() {
     let (mut service, connection) = tokio::io::duplex(4_096);
     service.write_all(b"SSH-2.0-OpenSSH_9.2\r\n").await.unwrap();
-    let reply =
-        crate::http1::exchange(Box::new(connection), Transport::Http, &endpoint("a.example:80"), &get(9), "a").await;
+    let (hop, _) = Hop::first(Transport::Http, &endpoint("a.example:80"), &get(9));
+    let reply = crate::http1::exchange(Box::new(connection), &hop, &hop.request, "a").await;
     assert_eq!(reply, Err(HostReason::NotHttp));
 }
 
@@ -204,7 +204,7 @@ async fn a_service_that_hangs_or_drips_reaches_the_deadline_and_is_disconnected(
     let dripping = [endless("HTTP/1.1 200 OK\r\na: ", "b", pause).await, endless(CHUNKED, "1\r\nx\r\n", pause).await];
     let endpoints = [[hanging.await].as_slice(), &dripping].concat();
     let exchanges = endpoints.iter().map(|endpoint| assert_timeout(&prober, Transport::Http, endpoint, &request));
-    futures_util::future::join_all(exchanges).await;
+    join_all(exchanges).await;
     assert_eq!(closings.recv().await, Some(true));
 }
 

@@ -167,3 +167,13 @@ async fn the_last_addresses_serve_while_a_lookup_hangs_and_not_after_it_fails() 
     lookup.changed().await.unwrap();
     assert_eq!(statuses(&prober, &name, hurried).await, [Err(HostReason::NoAddress.into())]);
 }
+
+#[tokio::test]
+async fn only_further_addresses_need_sockets_of_the_shared_limit() {
+    let prober = Prober { further_sockets: Arc::new(Semaphore::new(1).into()), ..Prober::new() };
+    let taken = prober.reserve_sockets(2, Duration::ZERO).await.unwrap();
+    assert!(prober.reserve_sockets(1, Duration::ZERO).await.is_some());
+    assert!(prober.reserve_sockets(2, Duration::ZERO).await.is_none());
+    drop(taken);
+    assert!(prober.reserve_sockets(2, Duration::ZERO).await.is_some());
+}

@@ -96,7 +96,7 @@ async fn a_datagram_is_sent_again_and_the_reply_has_the_times_of_its_own_request
         let (between_us, exchange) = tokio::join!(serve, asking);
         assert_eq!(exchange.reply.unwrap().sent_us > between_us, answered == 1);
     });
-    futures_util::future::join_all(exchanges).await;
+    join_all(exchanges).await;
 }
 
 #[tokio::test]

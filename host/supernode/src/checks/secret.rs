@@ -44,12 +44,7 @@ impl Checker {
     }
 }
 
-/// Whether a sample request of the check has the placeholder.
-pub(crate) async fn needs_secret(check: PreparedPolicy, config: &str) -> bool {
-    sample_request(check, config).await.is_some_and(|request| request.needs_secret())
-}
-
-async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
+pub(crate) async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
     let config = config.to_owned();
     let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]).result;
     tokio::task::spawn_blocking(prepare).await.ok()?.ok()?.pop()
@@ -68,18 +63,20 @@ mod tests {
     use crate::policy_manager::PolicyManager;
 
     #[tokio::test]
-    async fn a_check_with_a_secret_needs_level_8() {
+    async fn a_check_with_a_secret_or_two_requests_needs_level_8() {
         let (tasks, disks, node) = (Tasks::new(), Disks::memory(), NodeKey::from_seed(&[1; 32]).id());
         let (store, creation) =
             (Arc::new(disks.open(1 << 20).unwrap()), testing::creation(node, Settings::default(), 0));
         let (group, _) = group::open_single(&disks, store, creation, Arc::default(), &tasks).await.unwrap();
         let policies = PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap());
-        let component = config::builtin::find("check-tcp").unwrap().component;
+        let component = config::builtin::find("check-http").unwrap().component;
+        let two_requests = format!(r#"{{"files":{{"/a":"{:064}"}},"max_age":1}}"#, 0);
         let stage = |config| policies.stage_candidate(Slot::Check, component.into(), config, AuthMethod::Socket, None);
         for (level, is_accepted) in [(FeatureLevel::SEVEN, false), (FeatureLevel::EIGHT, true)] {
             group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
-            stage(r#"{"send":"PING"}"#).await.unwrap().unwrap();
-            assert_eq!(stage(r#"{"send":"AUTH {secret}"}"#).await.is_ok(), is_accepted);
+            stage("{}").await.unwrap().unwrap();
+            assert_eq!(stage(r#"{"path":"/{secret}"}"#).await.is_ok(), is_accepted);
+            assert_eq!(stage(&two_requests).await.is_ok(), is_accepted);
         }
         tasks.kill();
     }

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
+use kernel::checks::instructions::Instructions;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::{AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Preparation, Waiting, ignore_retryable};
-use crate::checks::secret::needs_secret;
+use crate::checks::secret::sample_request;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -128,9 +129,17 @@ impl PolicyManager {
             Err(findings) => return Ok(Err(findings)),
         };
         self.require_level("the policy", admitted.description.level())?;
-        // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
-        if slot == Slot::Check && needs_secret(admitted.policy.clone(), config).await {
-            self.require_level("a check with a secret", FeatureLevel::EIGHT)?;
+        if slot == Slot::Check
+            && let Some(request) = sample_request(admitted.policy.clone(), config).await
+        {
+            // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
+            if request.needs_secret() {
+                self.require_level("a check with a secret", FeatureLevel::EIGHT)?;
+            }
+            // Such a super would also pass a service without making the second request.
+            if Instructions::of(&request).is_ok_and(|instructions| instructions.second_path.is_some()) {
+                self.require_level("a check with two requests", FeatureLevel::EIGHT)?;
+            }
         }
         let policy = admitted.digest;
         self.upload(admitted.component, &bytes).await?;

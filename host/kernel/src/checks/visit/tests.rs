@@ -45,6 +45,7 @@ fn an_address_that_answers_wrongly_fails_the_service_and_one_that_clients_skip_d
         ("r b", (Unknown, 1, 0, 0)),
         ("pp pp", (Passed, 0, 0, 2)),
         ("pp pf", (Failed, 1, 1, 0)),
+        ("pp fr", (Failed, 1, 0, 0)),
         ("fp", (Failed, 0, 0, 0)),
         ("up", (Unknown, 0, 0, 0)),
     ];
@@ -55,7 +56,7 @@ fn an_address_that_answers_wrongly_fails_the_service_and_one_that_clients_skip_d
 }
 
 #[test]
-fn of_many_addresses_the_lowest_of_each_family_is_always_dialled_and_the_others_in_turn() {
+fn of_many_addresses_the_lowest_of_each_family_is_always_dialled_and_the_seed_chooses_the_others() {
     let ips: Vec<IpAddr> = (1..10_u8).rev().flat_map(|n| [[n; 16].into(), [n; 4].into()]).collect();
     let mut seen = BTreeSet::new();
     for seed in 0..8 {
