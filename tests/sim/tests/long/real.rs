@@ -16,6 +16,7 @@ const REAL: Options = Options {
     members: 0,
     listed: 0,
     supers: 0,
+    has_long_rounds: false,
     without: None,
 };
 
