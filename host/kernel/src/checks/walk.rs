@@ -47,6 +47,10 @@ pub const CONCURRENT_CHECKS: usize = 2_048;
 /// A tick that is late by at most the time limit divided by this is no delay. The caller may start checks in batches.
 pub const TOLERATED_LAG_DIVISOR: u64 = 16;
 
+/// A service over UDP gets no control this long before its check, µs. Time servers refuse a request that follows another
+/// within 2 s.
+const DATAGRAM_GAP_US: u64 = 2_500_000;
+
 /// The time that a walk outside of rounds adds for lookups, µs.
 const LOOKUP_WAIT_US: u64 = 15_000_000;
 
@@ -129,6 +133,8 @@ pub struct CheckWalk {
     next: usize,
     /// For the checks before this index, it is already decided whether they are slow.
     next_slow: usize,
+    /// For each member, when its check is due.
+    turns_us: Vec<u64>,
     due_controls: Vec<Control>,
     /// For each member, when its check was handed out; `None` before that, and once it has a result or is skipped.
     began_us: Vec<Option<u64>>,
@@ -158,10 +164,17 @@ impl CheckWalk {
         let own_secret = Digest::of(&[b"pingward check times".as_slice(), &secret].concat()).0;
         let own_secret = own_secret.first_chunk().copied().unwrap_or_default();
         let drawn = draw::schedule(&own_secret, open, queue.len(), span_us, 0);
+        let mut turns_us = alloc::vec![0; queue.len()];
+        for check in &drawn {
+            if let Some(turn_us) = turns_us.get_mut(check.position as usize) {
+                *turn_us = now_us.saturating_add(check.at_us);
+            }
+        }
         Self {
             schedule: drawn.iter().map(|check| (now_us.saturating_add(check.at_us), check.position)).collect(),
             next: 0,
             next_slow: 0,
+            turns_us,
             due_controls: Vec::new(),
             began_us: alloc::vec![None; queue.len()],
             running: 0,
@@ -256,7 +269,14 @@ impl CheckWalk {
             self.next_slow += 1;
         }
         let random = |position| mix(u128::from_le_bytes(self.secret) as u64 ^ u64::from(position));
-        self.due_controls.extend(self.targets.controls.begin(now_us, self.plan.timeout_us, random));
+        // With short rounds, the whole gap would leave no witness, and the checks themselves are that close.
+        let gap_us = DATAGRAM_GAP_US.min(self.plan.interval_us / 4);
+        let soon = self.due_us.min(now_us)..now_us.saturating_add(gap_us);
+        let is_spared = |position: u32| {
+            self.plan.transport == Transport::Udp
+                && self.turns_us.get(position as usize).is_some_and(|at_us| soon.contains(at_us))
+        };
+        self.due_controls.extend(self.targets.controls.begin(now_us, self.plan.timeout_us, random, is_spared));
     }
 
     /// The controls that the last tick has made due.
@@ -304,17 +324,26 @@ impl CheckWalk {
         self.targets.note_tried(position as usize, address.into());
     }
 
+    /// Notes that a check's own lookup has found addresses.
+    pub fn note_resolved(&mut self, lookup_us: u32) {
+        self.targets.controls.note_resolved(lookup_us.into(), self.plan.timeout_us);
+    }
+
     /// Stores the result of a visit whose exchanges began `lookup_us` after the check.
     pub fn conclude(&mut self, position: u32, lookup_us: u32, conclusion: &Conclusion) {
         if let Some(Some(began_us)) = self.began_us.get_mut(position as usize) {
             *began_us = began_us.saturating_add(lookup_us.into());
         }
         self.targets.note_conclusion(position as usize, conclusion);
-        self.record(position, conclusion.result);
+        self.store(position, conclusion.result, conclusion.is_ipv6_silent);
     }
 
     /// Stores the result of a check. Only the first result for a member counts.
-    pub fn record(&mut self, position: u32, mut result: CheckResult) {
+    pub fn record(&mut self, position: u32, result: CheckResult) {
+        self.store(position, result, false);
+    }
+
+    fn store(&mut self, position: u32, mut result: CheckResult, is_ipv6_silent: bool) {
         let Some(began_us) = self.take_began_us(position) else { return };
         result.verdict = result.verdict.at_level(self.plan.level);
         let exchange = began_us..began_us.saturating_add(result.duration_us.into());
@@ -323,7 +352,7 @@ impl CheckWalk {
         } else if is_inconclusive(result) {
             self.doubtful.push((position, exchange, 0));
         }
-        self.targets.controls.note_result(position, result);
+        self.targets.controls.note_result(position, result, is_ipv6_silent);
         self.checks.columns.set(position as usize, result);
     }
 

@@ -148,7 +148,7 @@ impl LinkTest {
     }
 
     /// The witnesses that need a control now. `random` must be a number that no member can know in advance.
-    pub(crate) fn choose_controls(&self, silence: Silence, random: u64) -> Vec<u32> {
+    pub(crate) fn choose_controls(&self, silence: Silence, random: u64, is_spared: impl Fn(u32) -> bool) -> Vec<u32> {
         let Some(log) = self.paths.get(&silence.path) else { return Vec::new() };
         let Some(last) = log.witnesses.last() else { return Vec::new() };
         let asked: Vec<u32> = log.attempts_at(silence).take(CONTROLS).map(|attempt| attempt.position).collect();
@@ -156,7 +156,8 @@ impl LinkTest {
         let drawn = log.witnesses.range(first..).chain(log.witnesses.range(..first)).copied();
         // In a large outage of members, a random choice would miss the few that show that the path works.
         let candidates = log.last_answered.into_iter().chain(drawn.filter(|at| Some(*at) != log.last_answered));
-        candidates.filter(|at| *at != silence.position && !asked.contains(at)).take(CONTROLS - asked.len()).collect()
+        let free = candidates.filter(|at| *at != silence.position && !asked.contains(at) && !is_spared(*at));
+        free.take(CONTROLS - asked.len()).collect()
     }
 
     /// Notes an attempt to reach a witness. One without a stream is silent as well, although nothing `is_sent`.

@@ -268,6 +268,9 @@ impl Driver {
 
     fn receive(&mut self, position: u32, visit: Visit) {
         let lookup_us = visit.lookup_us;
+        if visit.was_resolved {
+            self.walk.with(|walk| walk.note_resolved(lookup_us));
+        }
         if !visit.has_reply() {
             let conclusion = visit.conclude(|_| Vec::new());
             self.walk.with(|walk| walk.conclude(position, lookup_us, &conclusion));

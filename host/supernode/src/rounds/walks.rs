@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kernel::round::OpenRound;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
-use kernel::{NodeId, RoundId, Term};
+use kernel::{FeatureLevel, NodeId, RoundId, Term};
 
 use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;
@@ -131,7 +131,10 @@ impl Supernode {
         let (checks, doubts) = open_walk.checks.take().map(RunningChecks::finish_with_doubts).unzip();
         let mut doubts = doubts.unwrap_or_default();
         open_walk.walk.doubts().iter().for_each(|(path, state)| doubts.add(path, state));
-        self.link_watch.note_round(&doubts);
+        // The alert promises an excuse that earlier levels do not give.
+        if self.level >= FeatureLevel::EIGHT {
+            self.link_watch.note_round(&doubts);
+        }
         partial.checks = checks;
         if let Some(checks) = &partial.checks {
             self.metrics.checks.count(&checks.columns);

@@ -29,6 +29,8 @@ struct Witness {
     endpoint: Endpoint,
     /// Where it passed last.
     address: Ip,
+    /// Where its name passed last over IPv6.
+    ipv6: Option<Ip>,
     /// The family over which this super checks it. A follower may connect to each super from another address.
     family: Path,
 }
@@ -46,15 +48,17 @@ impl Witness {
             Host::Ip(ip) => ip,
             Host::Name(_) => data.resolved?,
         };
-        Some(Self { endpoint, address, family: Path::of(address) })
+        Some(Self { endpoint, address, ipv6: data.resolved_ipv6, family: Path::of(address) })
     }
 
     /// The path whose loss would explain a verdict.
-    fn suspected_path(&self, verdict: Verdict) -> Option<Path> {
+    fn suspected_path(&self, verdict: Verdict, is_ipv6_silent: bool) -> Option<Path> {
         if verdict.is_failed_lookup() {
             return Some(Path::Names);
         }
-        if verdict.is_silence() { Some(self.family) } else { None }
+        // A name that serves only over IPv6 can have an address of IPv4 that always refuses.
+        let hides_silence = self.family == Path::Ipv6 && is_ipv6_silent && verdict.reason == HostReason::Refused.code();
+        if verdict.is_silence() || hides_silence { Some(self.family) } else { None }
     }
 }
 
@@ -85,6 +89,9 @@ pub(crate) struct Controls {
     answered: usize,
     /// Number of controls that have not ended.
     open: usize,
+    /// Number of checks whose lookup found addresses, and of those that took too long for a control.
+    lookups: usize,
+    slow_lookups: usize,
 }
 
 impl Controls {
@@ -103,6 +110,9 @@ impl Controls {
 
     fn add(&mut self, position: u32, witness: Witness) {
         self.link.add_witness(witness.family, position);
+        if witness.ipv6.is_some() {
+            self.link.add_witness(Path::Ipv6, position);
+        }
         if matches!(witness.endpoint.host, Host::Name(_)) {
             self.link.add_witness(Path::Names, position);
         }
@@ -122,9 +132,9 @@ impl Controls {
         }
     }
 
-    pub(super) fn note_result(&mut self, position: u32, result: CheckResult) {
+    pub(super) fn note_result(&mut self, position: u32, result: CheckResult, is_ipv6_silent: bool) {
         let Some(witness) = self.witnesses.get(&position) else { return };
-        if let Some(path) = witness.suspected_path(result.verdict) {
+        if let Some(path) = witness.suspected_path(result.verdict, is_ipv6_silent) {
             self.unanswered.insert(position, (path, result.verdict));
             if !self.silences.contains_key(&(position, path)) {
                 self.wanted.push((position, path));
@@ -135,12 +145,23 @@ impl Controls {
         }
     }
 
+    pub(super) fn note_resolved(&mut self, lookup_us: u64, timeout_us: u64) {
+        self.lookups += 1;
+        self.slow_lookups += usize::from(lookup_us > timeout_us / 4);
+    }
+
     pub(super) fn note_delay(&mut self, since_us: u64) {
         self.link.note_delay(since_us);
     }
 
-    /// Begins the wanted tests. `random` gives a secret number for a position.
-    pub(super) fn begin(&mut self, now_us: u64, timeout_us: u64, random: impl Fn(u32) -> u64) -> Vec<Control> {
+    /// Begins the wanted tests. `random` gives a secret number for a position. A service that `is_spared` is not dialled.
+    pub(super) fn begin(
+        &mut self,
+        now_us: u64,
+        timeout_us: u64,
+        random: impl Fn(u32) -> u64,
+        is_spared: impl Fn(u32) -> bool,
+    ) -> Vec<Control> {
         let mut controls = Vec::new();
         for (silent, own_path) in core::mem::take(&mut self.wanted) {
             let path = self.link.tested_path(own_path, silent);
@@ -148,11 +169,15 @@ impl Controls {
             let since_us = now_us.saturating_sub(timeout_us / 8);
             let silence = Silence { position: silent, path, since_us, timeout_us };
             self.silences.insert((silent, own_path), silence);
-            for position in self.link.choose_controls(silence, random(silent)) {
+            for position in
+                self.link.choose_controls(silence, random(silent), |at| path != Path::Names && is_spared(at))
+            {
                 let Some(witness) = self.witnesses.get(&position) else { continue };
                 let mut endpoint = witness.endpoint.clone();
-                if path != Path::Names {
-                    endpoint.host = Host::Ip(witness.address);
+                match path {
+                    Path::Ipv4 => endpoint.host = Host::Ip(witness.address),
+                    Path::Ipv6 => endpoint.host = Host::Ip(witness.ipv6.unwrap_or(witness.address)),
+                    Path::Names => {}
                 }
                 let id = self.link.note_attempt(path, position, now_us, true);
                 controls.push(Control { id, position, endpoint, deadline_us: silence.deadline_us() });
@@ -182,6 +207,10 @@ impl Controls {
         let mut doubts = Doubts::default();
         for (position, (own_path, verdict)) in self.unanswered.iter().filter(|(position, _)| counts(**position)) {
             let Some(silence) = self.silences.get(&(*position, *own_path)) else { continue };
+            // A resolver whose first server is silent answers no control in time, but it works.
+            if silence.path == Path::Names && 2 * self.slow_lookups > self.lookups {
+                continue;
+            }
             let state = link.state_at(*silence);
             let is_doubted = match state {
                 PathState::Working => false,

@@ -66,7 +66,7 @@ impl Walk {
                 continue;
             }
             for path in Path::FAMILIES {
-                for position in self.link.choose_controls(self.silence(&ping, path), ping.nonce) {
+                for position in self.link.choose_controls(self.silence(&ping, path), ping.nonce, |_| false) {
                     pings.extend(self.control_ping(path, position, now_us));
                 }
             }

@@ -124,15 +124,42 @@ fn a_failure_is_compared_with_the_others_on_its_own_path() {
     ] {
         let mut controls = Controls::default();
         for (position, address) in (0..).zip(addresses.iter().copied()) {
-            let endpoint = Endpoint { host: Host::Name("example.org".into()), service: Service::default() };
-            controls.add(position, Witness { endpoint, address, family: Path::of(address) });
+            controls.add(position, named(address));
         }
-        controls.note_result(0, Verdict::from(reason).into());
-        for control in controls.begin(0, 1_000, u64::from) {
+        controls.note_result(0, Verdict::from(reason).into(), false);
+        for control in controls.begin(0, 1_000, u64::from, |_| false) {
             assert!(controls.is_waiting());
             controls.end(control.id, Some(1).filter(|_| control.id.path() != lost));
         }
         assert!(!controls.is_waiting());
         assert_eq!(controls.doubted(|_| true).0 == [0], is_doubted, "{addresses:?} {reason:?} {lost:?}");
+    }
+}
+
+fn named(address: Ip) -> Witness {
+    let endpoint = Endpoint { host: Host::Name("example.org".into()), service: Service::default() };
+    Witness { endpoint, address, ipv6: None, family: Path::of(address) }
+}
+
+#[test]
+fn names_with_both_families_are_witnesses_for_one_that_serves_only_over_ipv6() {
+    let mut controls = Controls::default();
+    controls.add(0, named(V6));
+    controls.add(1, Witness { ipv6: Some(V6), ..named(V4) });
+    controls.note_result(0, HostReason::Refused.with(80).into(), true);
+    let [control] = controls.begin(0, 1_000, u64::from, |_| false).try_into().unwrap();
+    assert_eq!(control.endpoint.host, Host::Ip(V6));
+    assert_eq!(controls.doubted(|_| true).0, [0]);
+}
+
+#[test]
+fn a_slow_resolver_does_not_excuse_a_name_that_is_gone() {
+    for (lookup_us, doubted) in [(10, 1), (2_000, 0)] {
+        let mut controls = Controls::default();
+        (0..2).for_each(|position| controls.add(position, named(V4)));
+        controls.note_resolved(lookup_us, 1_000);
+        controls.note_result(0, Verdict::from(HostReason::NoSuchName).into(), false);
+        controls.begin(0, 1_000, u64::from, |_| false);
+        assert_eq!(controls.doubted(|_| true).0.len(), doubted);
     }
 }
