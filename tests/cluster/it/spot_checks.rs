@@ -41,7 +41,7 @@ fn rows_are_checked_at_once_and_on_request() {
     assert_ne!(outages(), before);
     assert!(site.run_ok(&["nodes", "check", "two"]).contains("two is in the pool"));
 
-    site.run_ok(&["bans", "add", "one", "--for", "5h", "--reason", "altered packages", "--yes"]);
+    site.run_ok(&["bans", "add", "one", "--for", "5h", "--reason", "altered packages"]);
     assert!(refusal("one").contains("one gets no traffic until"));
     until("the rate limit", || refusal("one").contains("6 checks a minute").then_some(()));
     assert_eq!(get(&site.api, "/v1/pool")["entries"].as_array().unwrap().len(), 1);
