@@ -58,6 +58,8 @@ pub(crate) enum FollowerMessage {
     /// The follower opens a connection.
     Connect,
     Stream(FromFollower),
+    /// An empty frame on an idle stream.
+    KeepAlive,
     /// The follower asks for the directory.
     Directory,
     /// The follower's owner claims earned points.
@@ -75,6 +77,8 @@ pub(crate) enum SuperMessage {
     Connected(NodeId),
     /// A message of the follower's stream.
     Stream(Box<ToFollower>),
+    /// An empty frame. A real super sends it on a timer; the model answers the follower's, which is as frequent.
+    KeepAlive,
     /// The signed directory.
     Directory(Vec<u8>),
     /// The result of a claim.

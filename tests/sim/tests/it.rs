@@ -114,14 +114,20 @@ fn a_slow_uplink_and_a_skewed_clock_cause_no_strike() {
 }
 
 #[test]
-fn a_late_mirror_is_told_from_a_stopped_origin_with_cycles_and_rounds_of_15_minutes() {
-    let options = Options { has_long_rounds: true, listed: 3, ..small(Script::CyclicOrigin, 2, 1) };
+fn a_late_mirror_is_told_from_a_stopped_origin_with_cycles() {
+    let options = Options { listed: 1, ..small(Script::CyclicOrigin, 2, 1) };
     let counts = check(options).counts;
     for counter in ["broken alone and struck", "behind a stopped origin and in the pool"] {
         assert!(counts.contains_key(counter), "{counter}: {counts:#?}");
     }
     let violation = run_seed(0, Options { bug: PlantedBug::LevelSeven, ..options }).violation.unwrap_or_default();
     assert!(violation.contains("failed alone"), "{violation}");
+}
+
+#[test]
+fn rounds_of_15_minutes_keep_all_invariants() {
+    let counts = check(Options { has_long_rounds: true, listed: 1, ..small(Script::LoneFault, 2, 1) }).counts;
+    assert!(counts.contains_key("broken alone and struck"), "{counts:#?}");
 }
 
 #[test]

@@ -225,6 +225,9 @@ impl AsyncRead for Connection {
                     let frame = pb::SuperFrame { message: Some(convert::write_super_message(*message)), time_ms: None };
                     frames::put(&frame, &mut self.unread).expect("a super's message fits into a frame");
                 }
+                SuperMessage::KeepAlive => {
+                    frames::put(&pb::SuperFrame::default(), &mut self.unread).expect("an empty frame fits");
+                }
                 SuperMessage::Close => break,
                 // A repeated request to connect gets a second answer.
                 SuperMessage::Accepted
@@ -245,6 +248,8 @@ impl AsyncWrite for Connection {
         while let Some(frame) = frames::take::<pb::FollowerFrame>(&mut self.unsent).map_err(io::Error::other)? {
             if let Some(message) = frame.message {
                 self.send(FollowerMessage::Stream(convert::read_follower_message(message)));
+            } else {
+                self.send(FollowerMessage::KeepAlive);
             }
         }
         Poll::Ready(Ok(bytes.len()))

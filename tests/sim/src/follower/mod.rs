@@ -272,7 +272,10 @@ impl World {
                     self.count("connections closed");
                     self.log_event(|_| format!("follower {at} closes its connection to super {to}"));
                 }
-                FollowerMessage::Stream(_) | FollowerMessage::Directory | FollowerMessage::Claim(_) => {}
+                FollowerMessage::Stream(_)
+                | FollowerMessage::KeepAlive
+                | FollowerMessage::Directory
+                | FollowerMessage::Claim(_) => {}
             }
             self.send_to_super(at, to, stream, message);
         }

@@ -9,11 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::checks::report::CheckReport;
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Host;
 use kernel::round::{OpenRound, Presence};
-use kernel::{Digest, FeatureLevel, RoundId, RoundRecord, Settle};
+use kernel::{Digest, FeatureLevel, NodeId, RoundId, RoundRecord, Settle};
 
 use crate::raft::Id;
 use crate::world::World;
@@ -117,13 +116,11 @@ impl World {
     pub(super) fn check_pool(
         &mut self,
         round: &RoundRecord,
-        checks: &CheckReport,
+        doubted: &BTreeSet<NodeId>,
         exchanges: &[Exchange],
         opened_us: Micros,
     ) {
         let is_trusted = !round.guard_result.is_suspect();
-        let doubted: BTreeSet<_> =
-            (0..round.members.len()).filter(|at| checks.is_doubted(*at)).map(|at| round.members[at]).collect();
         let round = round.round;
         let state = &self.oracle.state;
         let is_old = state.old_pool().is_some();
@@ -148,7 +145,7 @@ impl World {
             let Some(member) = self.oracle.state.members.get(&self.node_of(at)) else { continue };
             let (presence, is_paid) = (member.hot.presence, member.hot.standing.is_paid());
             let own = || exchanges.iter().filter(|exchange| exchange.member == at);
-            let is_doubted = doubted.contains(&member.profile.number);
+            let is_doubted = doubted.contains(&self.node_of(at));
             let failures = || own().filter(|exchange| exchange.has_failed() && !is_doubted);
             let has_passed = own().any(Exchange::has_passed);
             let has_failed = !has_passed && failures().next().is_some();

@@ -37,7 +37,7 @@ impl World {
         if let Some(at) = skipped {
             oracle.report_violation(format!("entry {index} was applied and entry {at} was not"));
         }
-        let settled = oracle.state.meta.settled;
+        let (settled, queue) = (oracle.state.meta.settled, oracle.state.queue.clone());
         let row = |(node, member): (&NodeId, &kernel::members::Member)| {
             (
                 member.profile.number,
@@ -94,7 +94,7 @@ impl World {
                     .events
                     .iter()
                     .find_map(|event| if let ClusterEvent::Round(record) = event { Some(&**record) } else { None });
-                self.check_round(settle, record.expect("a settlement reports its round"), &before);
+                self.check_round(settle, record.expect("a settlement reports its round"), &before, &queue);
             } else {
                 self.count("settlements rejected");
             }
@@ -114,7 +114,7 @@ impl World {
         }
     }
 
-    fn check_round(&mut self, settle: &Settle, record: &RoundRecord, before: &MembersBefore) {
+    fn check_round(&mut self, settle: &Settle, record: &RoundRecord, before: &MembersBefore, queue_before: &[NodeId]) {
         let trusted = !record.guard_result.is_suspect();
         self.count("rounds settled");
         self.count(if trusted { "rounds trusted" } else { "rounds suspect" });
@@ -181,7 +181,8 @@ impl World {
         if let Some(checks) = &settle.report.checks {
             *self.counts.entry("failures excused").or_default() += checks.excused.count() as u64;
             self.check_broken_services(record, &exchanges, opened_us);
-            self.check_pool(record, checks, &exchanges, opened_us);
+            let doubted = queue_before.iter().enumerate().filter(|(at, _)| checks.is_doubted(*at));
+            self.check_pool(record, &doubted.map(|(_, node)| *node).collect(), &exchanges, opened_us);
         }
     }
 

@@ -72,6 +72,10 @@ impl World {
                 let directory = sup.directory(&sup.process_ref().expect("it runs").state, self.wall_ms(to));
                 self.send_to_follower(to, from, stream, directory);
             }
+            FollowerMessage::KeepAlive => {
+                let answer = if is_attached { SuperMessage::KeepAlive } else { SuperMessage::Close };
+                self.send_to_follower(to, from, stream, answer);
+            }
             FollowerMessage::Claim(claim) => {
                 let pending = PendingRequest::Claim { from, stream, sequence: claim.sequence };
                 self.request_proposal(to, pending, ProposalRequest::Claim(claim));
@@ -101,7 +105,10 @@ impl World {
                 self.count("directories from the bootstrap node");
                 self.supers[usize::from(self.roster()[0])].directory(&self.oracle.state, self.true_ms())
             }
-            FollowerMessage::Stream(_) | FollowerMessage::Claim(_) | FollowerMessage::Close => SuperMessage::Close,
+            FollowerMessage::KeepAlive
+            | FollowerMessage::Stream(_)
+            | FollowerMessage::Claim(_)
+            | FollowerMessage::Close => SuperMessage::Close,
         };
         self.send_to_follower(BOOTSTRAP, from, stream, answer);
     }
