@@ -24,7 +24,7 @@ HOSTS = {mirror.name: mirror for listed in mirrors.LISTS for mirror in listed.mi
 HOSTS |= {mirror.name: mirror for mirror in mirrors.OTHER_HOSTS}
 NGINX_ADDRESSES = [mirrors.MAIN, mirrors.SECOND, mirrors.PRIVATE, mirrors.IPV6, mirrors.SECOND_IPV6]
 RECENT = int(time.time()) - 600
-START_SECONDS = 120
+START_SECONDS = 300
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,7 @@ def start_server(
             if is_ready():
                 return
         time.sleep(0.1)
-    raise RuntimeError(f"{command[0]} did not start:\n{log.read_text()}")
+    raise RuntimeError(f"{log.stem} did not start:\n{log.read_text()}")
 
 
 def add_addresses() -> None:

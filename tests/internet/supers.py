@@ -5,6 +5,7 @@ import http.client
 import json
 import os
 import subprocess
+import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +18,8 @@ PROGRAM = os.environ["PINGWARD"]
 ROUNDS = 3
 # Only a run that fails waits this long.
 VERDICT_SECONDS = 180
+# Supers start in turn, so that only the first one compiles the policies.
+STARTING = threading.Lock()
 
 
 @dataclass(frozen=True)
@@ -132,7 +135,8 @@ class Super:
 
     def judge(self) -> dict[Mirror, Result]:
         """The first verdict on each mirror stands, whether curl agrees or not."""
-        self.start()
+        with STARTING:
+            self.start()
         self.sync()
         verdicts: dict[Mirror, Result] = {}
         deadline = time.monotonic() + VERDICT_SECONDS
