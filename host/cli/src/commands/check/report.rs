@@ -103,7 +103,8 @@ impl Report {
     /// `None` if the check asked for nothing.
     fn reply_text(&self, reply: &Reply) -> Option<String> {
         let status = self.url.transport.is_http().then(|| format!("status {}", reply.status));
-        let body = (self.hop.request.reply_bytes > 0).then(|| body_text(&reply.body, reply.truncated));
+        let was_read = self.hop.request.reply_bytes > 0 && reply.not_followed().is_none();
+        let body = was_read.then(|| body_text(&reply.body, reply.truncated));
         status.into_iter().chain(body).reduce(|status, body| format!("{status}, {body}"))
     }
 
