@@ -141,8 +141,9 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     ok("nodes set other --remove-label country");
     assert_eq!(member("other")["labels"], serde_json::json!({ "country": "FR", "weight": "5" }));
 
-    assert!(ok(&format!("nodes {plain}")).contains("other") && refusal("nodes 127.0.0.1").contains(&broken));
-    assert!(ends_with(2, "pool watch --format urls --once --out-file -").contains("name a file"));
+    assert!(ok(&format!("nodes {plain} --api {api}")).contains("other"));
+    assert!(refusal("nodes 127.0.0.1 --config node.toml").contains(&broken));
+    assert!(ends_with(2, "pool watch --format urls --config node.toml --once --out-file -").contains("name a file"));
     write_list(&[rows[0].clone(), rows[1].replace("://", ":/"), rows[2].clone()]);
     assert!(refusal("nodes sync list.csv --yes").contains("1 node keeps its old URL and labels: `other`"));
 
@@ -204,7 +205,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
         assert_eq!(after[kept], before[kept], "{kept}");
     }
     let findings = follower.doctor();
-    assert!(findings.contains(&format!("checked {secure}/pub; passed")), "{findings}");
+    assert!(findings.contains(&format!("checked {secure}/pub/; passed")), "{findings}");
     write_list(&rows);
     assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
     wait_for_pool("", &["mine", "other"]);
@@ -212,5 +213,5 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
 
     std::fs::write(home.join("twins"), format!("{plain}/one\n{plain}/two\n")).unwrap();
     ok("nodes sync twins --list twins --yes");
-    assert!(ok("nodes --list twins").contains(&format!("{plain}/two")));
+    assert!(ok("nodes --list twins --config node.toml").contains(&format!("{plain}/two")));
 }
