@@ -196,7 +196,7 @@ fn role_text(node: &NodeView) -> String {
 /// Listed nodes on one host can share their name. Their URLs tell them apart, and commands accept those too.
 fn name_text(node: &NodeView, name_counts: &BTreeMap<&str, usize>) -> String {
     let is_shared = node.name.as_deref().and_then(|name| name_counts.get(name)).is_some_and(|count| *count > 1);
-    field(if is_shared && node.list.is_some() { &node.endpoint } else { &node.name })
+    field(if is_shared && node.list.is_some() && node.endpoint.is_some() { &node.endpoint } else { &node.name })
 }
 
 fn standing_text(node: &NodeView) -> String {

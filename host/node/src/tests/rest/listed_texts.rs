@@ -191,5 +191,5 @@ async fn a_dropped_or_banned_member_has_no_fault_and_a_dropped_one_leaves_the_he
     assert_eq!((&health["text"], &health["nodes"]), (&json!("The network is healthy: 1 of 1 node is up."), &json!(2)));
 
     sync(&rig, &["a.org", "b.org", "c.org"]).await;
-    assert_says(&explain(&rig, "b.org").await, &["b.org enters the queue when this round ends"]);
+    assert_says(&explain(&rig, "b.org").await, &["b.org waits for a check, and enters the queue when this round ends"]);
 }

@@ -23,6 +23,7 @@ async fn the_pool_lists_the_services_that_passed_in_every_format() {
         "node": node, "name": "follower-3", "class": 7, "address": "127.0.0.3:80", "host": "127.0.0.3", "port": 80,
         "path": "/debian", "server_name": null, "old": false, "scheme": "http", "ip": "127.0.0.3", "labels": {},
         "origin": { "approved": false, "round": pool["entries"][0]["origin"]["round"] },
+        "url": "http://127.0.0.3/debian/",
     });
     assert_eq!(pool["entries"], json!([entry]));
     let labels = json!({
