@@ -74,7 +74,8 @@ async fn a_post_has_a_length_and_may_name_its_own_agent() {
         let headers = vec![("User-Agent".into(), "ours".into())];
         let request = Request { method: "POST".into(), headers, body: body.into(), ..get(1_000) };
         let seen = String::from_utf8(ask(Transport::Http, &endpoint, &request).await.unwrap().body).unwrap();
-        let end = format!("identity\r\ncontent-length: {}\r\nuser-agent: ours\r\n\r\n{body}", body.len());
+        let end =
+            format!("identity\r\ncontent-length: {}\r\naccept: */*\r\nuser-agent: ours\r\n\r\n{body}", body.len());
         assert!(seen.starts_with("POST / ") && seen.ends_with(&end), "{seen}");
     }
 }
