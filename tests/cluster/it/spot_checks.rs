@@ -31,8 +31,8 @@ fn rows_are_checked_at_once_and_on_request() {
     sync(&site, &[("one", &good), ("two", &broken)]);
     assert_eq!(wait_for_state(&site, "one", "up")["in_pool"], true);
     assert!(wait_for_state(&site, "two", "down")["state_cause"].as_str().unwrap().contains("answered 404"));
-    assert!(site.run_ok(&["explain", "one"]).contains("one passed a spot check"));
-    assert!(site.run_ok(&["explain", "two"]).contains("two failed its check: answered 404"));
+    assert!(site.run_ok(&["explain", "one", "--api", &site.api]).contains("one passed a spot check"));
+    assert!(site.run_ok(&["explain", "two", "--api", &site.api]).contains("two failed its check: answered 404"));
     assert!(refusal("two").contains("two failed its check"));
 
     let before = outages();
