@@ -113,7 +113,12 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
         seat.map_or_else(|| "this super".into(), |row| row.holder.display_name())
     };
     let supers = edit.supers.iter().copied().map(name).collect::<Vec<_>>().join(", ");
-    let kind = if edit.entry.written == FileValue::Absent { "deletion" } else { "edit" };
+    let kind = match (&edit.entry.written, &edit.key) {
+        // A new cluster gets the default of a section that its file never had.
+        (FileValue::Absent, FileKey::Policy(slot)) if state.slot(*slot).row.target().is_none() => "default",
+        (FileValue::Absent, _) => "deletion",
+        _ => "edit",
+    };
     FileProblem {
         what: format!("the {kind} of {} in the config file of {supers} has not applied: {why}", edit.key),
         remedy,
