@@ -156,8 +156,10 @@ impl LinkTest {
         let drawn = log.witnesses.range(first..).chain(log.witnesses.range(..first)).copied();
         // In a large outage of members, a random choice would miss the few that show that the path works.
         let candidates = log.last_answered.into_iter().chain(drawn.filter(|at| Some(*at) != log.last_answered));
-        let free = candidates.filter(|at| *at != silence.position && !asked.contains(at) && !is_spared(*at));
-        free.take(CONTROLS - asked.len()).collect()
+        let free = candidates.filter(|at| *at != silence.position && !asked.contains(at));
+        let chosen: Vec<u32> = free.clone().filter(|at| !is_spared(*at)).take(CONTROLS - asked.len()).collect();
+        // Without any witness, the member would be blamed for a lost path.
+        if chosen.is_empty() && asked.is_empty() { free.take(1).collect() } else { chosen }
     }
 
     /// Notes an attempt to reach a witness. One without a stream is silent as well, although nothing `is_sent`.

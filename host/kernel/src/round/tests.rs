@@ -365,7 +365,8 @@ impl Sim {
     fn decide(&self, merge_input: &MergeInput) -> Settle {
         let report = merge_input.merge(&self.state);
         let trusted = self.state.queued().enumerate().filter(|(_, (_, member))| member.hot.trusted_up);
-        let missing = trusted.filter(|(at, _)| report.presence(*at) == Presence::Down).count();
+        let is_cut_off = |at| report.stored_excuse(at).is_some_and(|excuse| excuse.kind == blame::ExcuseKind::CutOff);
+        let missing = trusted.filter(|(at, _)| report.presence(*at) == Presence::Down || is_cut_off(*at)).count();
         let first = self.state.meta.trusted == RoundId(0);
         assert_eq!(report.guard_result.missing as usize, if first { 0 } else { missing });
         assert_eq!(report.guard_result.partials as usize, merge_input.signed.len());

@@ -154,7 +154,8 @@ impl Controls {
         self.link.note_delay(since_us);
     }
 
-    /// Begins the wanted tests. `random` gives a secret number for a position. A service that `is_spared` is not dialled.
+    /// Begins the wanted tests. `random` gives a secret number for a position. A service that `is_spared` is dialled only
+    /// if no other can be.
     pub(super) fn begin(
         &mut self,
         now_us: u64,

@@ -52,6 +52,7 @@ fn a_delay_of_the_super_is_no_loss() {
 fn silences_of_one_moment_share_their_controls_which_include_the_last_witness_that_answered() {
     let mut test = witnesses(10_000);
     test.note_alive(Path::Ipv4, 77, 1);
+    assert_eq!(test.choose_controls(SILENCE, 1, |_| true), [77], "not all can be spared");
     let controls = test.choose_controls(SILENCE, 9_997, |position| position == 2);
     assert_eq!(controls, [77, 9_997, 9_998, 9_999, 1, 3, 4, 5]);
     for position in controls {
