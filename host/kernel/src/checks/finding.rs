@@ -8,7 +8,7 @@ use super::result::{CheckOutcome, CheckResult};
 use super::service::ServiceData;
 use crate::members::{Member, Profile};
 use crate::round::{Presence, Report};
-use crate::{Ip, Meta, RoundId, Seat};
+use crate::{FeatureLevel, Ip, Meta, RoundId, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
@@ -63,9 +63,12 @@ impl Finding {
         let Some(ip) = pool_address(member, data, checks, at) else {
             // The pass may be too early for a new endpoint, or at an address that the supers did not report. A failure
             // beside it counts only at the published address, because another super may use another address family.
-            let has_failed = data
-                .place
-                .is_some_and(|place| checks.failures(at).any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
+            // In a suspect round, a cut can hit the member's ping and one of its checks.
+            let may_be_cut_off = checks.level >= FeatureLevel::EIGHT && report.presence(at) == Presence::Down;
+            let mut failures =
+                checks.failures(at).filter(|(_, result)| !(may_be_cut_off && result.verdict.is_silence()));
+            let has_failed =
+                data.place.is_some_and(|place| failures.any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
             return if has_failed { Self::Failed { has_reply: true } } else { Self::NoResult };
         };
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.

@@ -140,6 +140,8 @@ pub struct Walk {
     open_since_ms: u64,
     was_open_at_start: bool,
     was_cut_off: bool,
+    /// See [`Carry::had_cut`]. Unlike `was_cut_off`, a part of the previous walk is enough.
+    follows_cut: bool,
     spread_ms: u64,
     /// All pings in the order in which they are due. Pings before the index `next` were sent or skipped. The windows of
     /// pings before the index `judged` are closed.
@@ -217,6 +219,7 @@ impl Walk {
             open_since_ms: start.open_since_ms,
             was_open_at_start: start.was_open_at_start,
             was_cut_off: start.was_cut_off,
+            follows_cut: start.carry.had_cut,
             spread_ms: start.spread_ms,
             schedule,
             next: 0,

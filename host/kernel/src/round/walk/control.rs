@@ -111,7 +111,7 @@ impl Walk {
         let is_expected = member.contact.is_expected;
         if result == PingState::Absent && !is_expected {
             // Nobody was asked at its turn, because most such members are followers of other supers.
-            return if link.is_lossy(own_path) { fact::LINK_DOUBTED } else { 0 };
+            return if self.follows_cut || link.is_lossy(own_path) { fact::LINK_DOUBTED } else { 0 };
         }
         if !matches!(result, PingState::Missed | PingState::Absent) {
             return 0;
@@ -123,8 +123,8 @@ impl Walk {
         let Some((state, silence)) = states.min_by_key(|(state, _)| *state) else { return 0 };
         match state {
             PathState::Untested if is_expected => fact::UNCONFIRMED,
-            // The follower may have closed this stream during the cut, without a way to tell this super.
-            PathState::Working if self.was_cut_off && result == PingState::Missed => fact::LINK_DOUBTED,
+            // The follower may have closed its stream during the cut, without a way to tell this super.
+            PathState::Working | PathState::Untested if self.follows_cut => fact::LINK_DOUBTED,
             PathState::Working | PathState::Untested => 0,
             PathState::Lossy | PathState::MostlySilent | PathState::Silent => {
                 let answers =

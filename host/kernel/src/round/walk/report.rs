@@ -58,6 +58,7 @@ impl Walk {
             let late = if late { fact::LATE } else { 0 };
             let rejected = if member.refused && result == PingState::Void { fact::REJECTED } else { 0 };
             let facts = member.facts | late | rejected | self.doubt_silence(member, result, &link, &mut doubts);
+            self.carry.had_cut |= result == PingState::Missed && facts & fact::UNCONFIRMED != 0;
             if facts != 0 {
                 partial.facts.push(Indexed { index: at, value: facts });
             }

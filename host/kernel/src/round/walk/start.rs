@@ -83,13 +83,15 @@ pub struct WalkStart {
     pub holdings_digest: Option<Digest>,
 }
 
-/// Data that arrived after a walk's partial report and belongs in the next one.
+/// What a walk passes to the next one, such as data that arrived after its partial report.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Carry {
     /// Members that asked to return from a suspension.
     pub return_requests: BTreeSet<NodeId>,
     /// Handshakes refused because of load.
     pub refused: u32,
+    /// Whether a ping was missed while no address family worked.
+    pub had_cut: bool,
 }
 
 /// How a super reaches a member with pings.

@@ -163,3 +163,11 @@ fn a_slow_resolver_does_not_excuse_a_name_that_is_gone() {
         assert_eq!(controls.doubted(|_| true).0.len(), doubted);
     }
 }
+
+#[test]
+fn a_cut_after_a_pass_at_another_super_evicts_nobody() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    let cut_off = PartialReport { checks: walked(&world, "cppp").checks, ..checked(0, "mmmp") };
+    world.settle_partials(&[cut_off, checked(1, "mmmp")]);
+    assert_eq!((world.state.meta.suspect, world.pooled()), (true, "ABCD".into()));
+}

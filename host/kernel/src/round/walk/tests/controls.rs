@@ -94,6 +94,9 @@ fn a_silence_is_doubted_while_the_others_need_retransmissions() {
 
 #[test]
 fn after_a_cut_a_silent_stream_may_have_been_closed_unnoticed() {
-    let found = doubted(WalkStart { was_cut_off: true, ..families(0, 4) }, 1, 800);
+    let mut cut_off = walk_with_expected_members(4);
+    run(&mut cut_off, |_, _, _| {});
+    cut_off.build_partial(|_, _| false);
+    let found = doubted(WalkStart { carry: cut_off.carry(), ..families(0, 4) }, 1, 800);
     assert_eq!(found, (vec![fact::LINK_DOUBTED], vec![]));
 }
