@@ -172,7 +172,7 @@ impl World {
             if has_passed {
                 record.passed_us = opened_us;
             }
-            if has_failed || has_wrong_sample || !is_healthy {
+            if has_failed || has_wrong_sample || !is_healthy || presence == Presence::Down && is_trusted {
                 record.working_rounds = 0;
             }
             record.working_rounds += u64::from(works);
