@@ -266,7 +266,7 @@ impl CommandGenerator {
                     _ => Command::Operate(operate),
                 }
             }
-            95..99 => self.policy_command(now_ms),
+            95..99 => self.policy_command(world),
             _ if self.one_in(3) => {
                 let index = (world.state.meta.membership_index.0 + self.below(4)).saturating_sub(1);
                 let count = self.choose(&[0, 1, 1, 1, 1, 1, 2, 2, 3, 8, 9]);
@@ -381,7 +381,10 @@ impl CommandGenerator {
 
     fn operation(&mut self, world: &World) -> Operation {
         let slot = self.choose(&Slot::ALL);
-        let policy_name = self.choose(&POLICIES);
+        // Most policies are not staged at any one time, so a few draws look for one that is.
+        let draws = [(); 3].map(|()| self.choose(&POLICIES));
+        let policy_name =
+            draws.into_iter().find(|name| world.state.policies.contains_key(&policy(name))).unwrap_or(draws[0]);
         let settled = world.state.meta.settled;
         match self.below(14) {
             0 => Operation::AcceptRound,
@@ -469,7 +472,8 @@ impl CommandGenerator {
         (0..count).map(|_| change(self)).collect()
     }
 
-    fn policy_command(&mut self, now_ms: u64) -> Command {
+    fn policy_command(&mut self, world: &World) -> Command {
+        let now_ms = world.now_ms;
         let policy_name = self.choose(&POLICIES);
         let mut upload = PolicyUpload::native(policy_name);
         match self.below(5) {
@@ -491,7 +495,18 @@ impl CommandGenerator {
                 let (seat, why) = (Seat(self.below(2) as u8), "é".repeat(self.below(150) as usize));
                 Command::Unready(Unready { seat, policy: policy(policy_name), reason: why })
             }
-            _ => Command::Ready(Ready { seat: Seat(0), policy: policy(policy_name) }),
+            _ => {
+                Command::Ready(missing_readiness(world).unwrap_or(Ready { seat: Seat(0), policy: policy(policy_name) }))
+            }
         }
     }
+}
+
+/// By chance alone, a policy would hardly ever be ready on all supers, and so would never become active.
+fn missing_readiness(world: &World) -> Option<Ready> {
+    POLICIES.into_iter().map(policy).find_map(|policy| {
+        let ready = &world.state.policies.get(&policy)?.ready_seats;
+        let seat = world.state.meta.seats.iter().map(|row| row.seat).find(|seat| !ready.contains(seat))?;
+        Some(Ready { seat, policy })
+    })
 }
