@@ -159,7 +159,7 @@ fn every_excuse_has_a_scenario_that_needs_it() {
             ExcuseKind::NoResult => (small(Script::BlindSupers, 3, 1), 2, "was up, and is down"),
             ExcuseKind::Leaving => (small(Script::FullSupers, 4, 1), 0, "said goodbye, and counts as down"),
             ExcuseKind::Reconnecting => (failovers, 0, "was up, and is down"),
-            ExcuseKind::CutOff => (small(Script::CutSuper, 2, 1), 0, "had resumed, and got a strike"),
+            ExcuseKind::CutOff => (small(Script::LostFamily, 5, 1), 0, "was up, and is down"),
             ExcuseKind::Outage => (small(Script::Goodbyes, 4, 3), 2, "said goodbye, and counts as down"),
             ExcuseKind::OtherSuper => (small(Script::TwoFamilies, 8, 3), 0, "was up, and is down"),
             ExcuseKind::CommonCause => (small(Script::StoppingOrigin, 3, 1), 0, "was up, and is down"),
