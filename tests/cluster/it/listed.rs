@@ -205,7 +205,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
         assert_eq!(after[kept], before[kept], "{kept}");
     }
     let findings = follower.doctor();
-    assert!(findings.contains(&format!("checked {secure}/pub; passed")), "{findings}");
+    assert!(findings.contains(&format!("checked {secure}/pub/; passed")), "{findings}");
     write_list(&rows);
     assert!(ok("nodes sync list.csv --yes").contains("nothing changed"));
     wait_for_pool("", &["mine", "other"]);

@@ -113,7 +113,8 @@ impl Checker {
         let (url, result) = match endpoint {
             Ok(endpoint) => {
                 let (scheme, path) = (endpoint.transport(trial.transport), &endpoint.service.path);
-                let url = format!("{scheme}://{}{path}", endpoint.address());
+                let has_slash = endpoint.service.spelling.is_some_and(|spelling| spelling.has_final_slash);
+                let url = format!("{scheme}://{}{path}{}", endpoint.address(), if has_slash { "/" } else { "" });
                 (Some(url), self.dial(trial, endpoint).await)
             }
             Err(verdict) => (None, Err(verdict)),
