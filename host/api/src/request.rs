@@ -20,6 +20,14 @@ pub struct Reason {
     pub reason: String,
 }
 
+/// The report that a backup is verified and stored.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StoredBackup {
+    /// The backup's cluster with its genesis, as in `/v1/status`.
+    pub cluster: String,
+}
+
 /// A request to set the cluster's time back.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -115,7 +115,9 @@ pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, 
 pub use staging::{DryRunView, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
-pub use status::{Alert, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus};
+pub use status::{
+    Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus,
+};
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;
 pub use validators::{UnsealedView, ValidatorView, ValidatorsView};

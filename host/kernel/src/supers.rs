@@ -1,5 +1,6 @@
-//! The group of supers: who has a seat ([`roster`]), who may get one ([`permits`]), and a [`restore`] from a backup.
+//! The group of supers: who has a seat ([`roster`]), who may get one ([`permits`]), and a [`restore`] from a [`backup`].
 
+pub mod backup;
 pub mod permits;
 pub mod restore;
 pub mod roster;

@@ -309,6 +309,9 @@ impl State {
         let Rewind { from_ms, to_ms, .. } = rewind;
         let size_ms = from_ms.saturating_sub(to_ms);
         self.meta.settled_ms = self.meta.settled_ms.min(to_ms);
+        if let Some(time_ms) = self.meta.last_backup_ms.as_mut().filter(|time_ms| **time_ms > to_ms) {
+            *time_ms = time_ms.saturating_sub(size_ms);
+        }
         self.rewind_failures(to_ms, fx);
         self.drop_expired_permits();
         for permit in self.meta.permits.iter_mut().flatten() {

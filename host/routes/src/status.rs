@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use api::problem::Problem;
 use api::view::{
-    self, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks, Status,
+    self, BackupStatus, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks,
+    Status,
 };
 use axum::response::{IntoResponse as _, Response};
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
 use rest::capacity::blocking;
 use rest::metrics::Series;
+use supernode::metrics::backup::add_backup;
 use supernode::metrics::forecast::add_forecast;
 use supernode::metrics::{StateFigures, add_history, add_summary};
 
@@ -74,6 +76,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 closed: state.is_closed(),
                 forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
                 history: health.history.as_ref().map(HistoryReach::from),
+                backup: BackupStatus::of(state, now_ms),
                 alerts,
             }),
             ..common
@@ -158,6 +161,10 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     let (health, history_bytes) = blocking(move || (alerts.health(), store.history_bytes().ok())).await?;
     health.add_to(series);
     add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
+    let now_ms = part.group.now_ms();
+    if let Some(backup) = app.peek(move |state| BackupStatus::of(state, now_ms)).await? {
+        add_backup(series, backup);
+    }
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {
         StateFigures::of(state, |policy| policies.prepared(policy).is_some())

@@ -1,5 +1,6 @@
 //! The series of a super: its pings, the rounds, the policies, and the condition of the cluster.
 
+pub mod backup;
 pub mod forecast;
 
 use api::view::{HealthState, MemberSummary, NodeState, cause_names};

@@ -175,10 +175,26 @@ pub struct GroupStatus {
     pub forgeries: Vec<ForgeryView>,
     /// How far back the history of this super reaches; null until it has joined a group and measured its history.
     pub history: Option<HistoryReach>,
+    /// The last backup of the cluster; null below feature level 8, which records none.
+    pub backup: Option<BackupStatus>,
     /// Problems that need an operator.
     #[serde(default)]
     #[schema(required = true)]
     pub alerts: Vec<Alert>,
+}
+
+/// The last backup that a client has reported as stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BackupStatus {
+    /// Time since that backup, ms; null if there was none since the cluster was created or restored.
+    pub age_ms: Option<u64>,
+}
+
+impl BackupStatus {
+    /// `None` if the cluster records no backups.
+    pub fn of(state: &kernel::State, now_ms: u64) -> Option<Self> {
+        state.has_level(kernel::FeatureLevel::EIGHT).then(|| Self { age_ms: state.backup_age_ms(now_ms) })
+    }
 }
 
 /// The requests that a super proposed without a valid signature of their author. They had no effect.

@@ -1,5 +1,6 @@
 //! `doctor`: checks a node and its machine, and repairs file modes.
 
+mod backup;
 mod data_files;
 mod differences;
 mod files;
@@ -29,7 +30,7 @@ use crate::{block_on, renaming};
 /// Check a node and its machine, and say how to fix problems
 ///
 /// It checks file modes, data files, history, disk, limits, ports, clock, versions and the service. For a running
-/// super, it lists the differences between the config file and the cluster.
+/// super, it shows the age of the last backup, and the differences between the config file and the cluster.
 ///
 /// The node may be running or not. A super calls back to check that its port can be reached from outside. For a
 /// follower, the command runs the health command, and asks a super to check the service now. It changes nothing but file

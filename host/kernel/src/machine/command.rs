@@ -17,6 +17,7 @@ use crate::policies::approval::Approval;
 use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
+use crate::supers::backup::RecordBackup;
 use crate::time::AdjustTime;
 use crate::{ClusterId, Digest, FeatureLevel, LogIndex, NodeId, ProtocolVersion, Settings, Term};
 
@@ -152,6 +153,9 @@ pub enum Command {
     /// A super has checked services outside of the rounds. From feature level 8 on.
     #[n(96)]
     SpotChecks(#[n(0)] SpotChecks),
+    /// An operator has stored a backup. From feature level 8 on.
+    #[n(100)]
+    RecordBackup(#[n(0)] RecordBackup),
 }
 
 impl_codec!(Command);

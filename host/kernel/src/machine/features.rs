@@ -123,6 +123,7 @@
 //! - Each super reports its config file, and the state decides which edits apply.
 //! - A check's request can have a placeholder for the supers' secret.
 //! - A [`spot`](crate::checks::spot) check changes the pool between rounds.
+//! - The state has the time of the last [`backup`](crate::supers::backup).
 //! - Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
 //! - A weight can be 0, a claimed member can change its path, and a listed one loses no uptime before it is queued.
 //! - A doubt about a super's [`link`](crate::round::link) excuses pings and checks, and an answer clears strikes in any round.

@@ -212,6 +212,9 @@ pub struct Meta {
     /// Log index of the last [spot checks](crate::checks::spot), for caches that otherwise change only with a round.
     #[n(54)]
     pub spot_checked: Option<LogIndex>,
+    /// When the last [`backup`](crate::supers::backup) was reported, ms since 1970.
+    #[n(60)]
+    pub last_backup_ms: Option<u64>,
 }
 
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
@@ -360,6 +363,7 @@ impl State {
             Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),
             Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),
             Command::SpotChecks(checks) => self.store_spot_checks(checks, fx),
+            Command::RecordBackup(backup) => self.record_backup(*backup),
             Command::OperateOnce(once) => self.operate_once(once, fx),
         }
     }

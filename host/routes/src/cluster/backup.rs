@@ -4,13 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use api::problem::{Code, Problem};
+use api::request::StoredBackup;
+use api::view::Changed;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderValue, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use kernel::LogIndex;
+use kernel::supers::backup::RecordBackup;
+use kernel::{Command, FeatureLevel, LogIndex};
 use rest::capacity::blocking;
-use rest::input::{QueryParams, ReadQuery};
+use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::store_failed;
 use store::Spool;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -18,11 +21,14 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::App;
+use crate::response::ChangeResponse;
 
 /// Bytes per read. Only a few such chunks are in memory at a time.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Timeout after which a client that accepts no chunk is disconnected.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Shortest time between two recorded backups, ms, so that an auditor cannot fill the log.
+const REPORT_INTERVAL_MS: u64 = 60_000;
 
 /// Downloads a backup of the cluster, including history.
 ///
@@ -60,6 +66,31 @@ pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<Read
     headers.insert(header::CONTENT_LENGTH, HeaderValue::from(len));
     freshness.set_header(applied, &mut response);
     Ok(response)
+}
+
+/// Reports that a backup was just downloaded, verified and stored.
+///
+/// Only this request renews the age of the last backup in the status and the metrics. `changed` is 0 if that age is below
+/// a minute.
+#[utoipa::path(post, path = "/v1/cluster/backup/report", operation_id = "report_backup", tag = "cluster",
+    params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated report does no harm")),
+    request_body = StoredBackup, responses((status = 200, body = Changed)))]
+pub async fn report(
+    State(app): State<App>,
+    JsonBody(body): JsonBody<StoredBackup>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    app.require_level(FeatureLevel::EIGHT).await?;
+    let now_ms = app.part.group.now_ms();
+    let (cluster, age_ms) = app.peek(move |state| (state.meta.cluster.clone(), state.backup_age_ms(now_ms))).await?;
+    if body.cluster != cluster.to_string() {
+        let problem = Problem::new(Code::WrongCluster, format!("the backup is not of the cluster {cluster}"));
+        return Err(problem.hint("make a new backup"));
+    }
+    let is_due = age_ms.is_none_or(|age_ms| age_ms >= REPORT_INTERVAL_MS);
+    if is_due {
+        app.part.group.propose(Command::RecordBackup(RecordBackup { now_ms })).await??;
+    }
+    Ok(ChangeResponse(StatusCode::OK, Changed { changed: is_due.into() }))
 }
 
 /// Sends the bytes as fast as the client accepts them.

@@ -145,6 +145,7 @@ mod tests {
             usual_times: None,
             away_clock_ms: None,
             spot_checked: None,
+            last_backup_ms: None,
             pool_renewal: None,
             change_requests: None,
         }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use store::{Backup, Disk, Store, StoreError};
 use supernode::restore::open_backup;
 
-use super::backup::restore_failure;
+use super::restore::restore_failure;
 
 /// Derive every balance and standing again from the history
 ///

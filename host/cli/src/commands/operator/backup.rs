@@ -1,35 +1,52 @@
-//! Backup of a cluster to a file, and restore of a cluster from it.
+//! Writes a backup of a cluster to a file, and reports it to the cluster.
 
+mod folder;
+
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use api::problem::Code;
+use api::request::StoredBackup;
 use clap::Args;
+use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::files;
 use commands::options::connection::ConnectionOptions;
-use commands::options::output::OutputOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{field, note, write_note};
-use net::cluster_time::system_time_ms;
+use commands::text::{field, note};
+use folder::BackupFolder;
+use http::Method;
+use jiff::Timestamp;
 use serde_json::json;
-use supernode::restore;
-use supernode::restore::{Previous, RestoreError, open_backup};
+use supernode::restore::open_backup;
+use tokio::time::timeout;
 
-use super::confirm_restore::{Length, report_text};
+use super::restore::restore_failure;
+
+/// Without a limit, the report would wait for the first round of a new cluster, which can take an hour.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Write the cluster's state, settings and history to a file
 ///
 /// The file appears only after it is complete, on disk and verified. It contains everything except private keys, so it
 /// reveals all that the cluster knows about its nodes. `pingward cluster restore` creates a cluster from it.
+///
+/// The cluster records the time for `pingward doctor` and the metrics, except with `--read local`, whose state may be old.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster backup lab.backup
+  pingward cluster backup /var/backups/lab --keep 7
   pingward cluster backup lab.backup --force --read local       works without a leader")]
 pub struct Backup {
-    /// The file to write
+    /// The file to write; with --keep, a folder
     file: PathBuf,
     /// Replace an existing file
     #[arg(long)]
     force: bool,
+    /// Add a numbered backup to the folder, and then delete all but the last N
+    #[arg(long, value_name = "N", conflicts_with = "force")]
+    keep: Option<NonZeroUsize>,
     /// How fresh the answer must be; the default is `linearizable`
     #[arg(long, value_enum, value_name = "LEVEL")]
     read: Option<ReadLevel>,
@@ -39,13 +56,21 @@ pub struct Backup {
 
 impl Backup {
     pub async fn run(self) -> Result<(), Failure> {
-        let location = self.file.display().to_string();
         let route = self
             .read
             .map_or_else(|| "/v1/cluster/backup".into(), |level| format!("/v1/cluster/backup?read={}", level.name()));
         let api = self.connection.operator_api()?;
+        let folder = self.keep.map(|keep| BackupFolder::open(&self.file, keep)).transpose()?;
+        let file = folder.as_ref().map_or_else(|| self.file.clone(), |folder| folder.next_file(Timestamp::now()));
         let verify = |draft: &Path| open_backup(draft).map_err(restore_failure);
-        let (_, backup) = files::download(&api, &route, &self.file, self.force, verify).await?;
+        let (_, backup) = files::download(&api, &route, &file, self.force, verify).await?;
+        if !matches!(self.read, Some(ReadLevel::Local)) {
+            report(&api, &StoredBackup { cluster: backup.cluster().to_string() }).await;
+        }
+        if let Some(folder) = folder {
+            folder.delete_oldest()?;
+        }
+        let location = file.display().to_string();
         let applied = backup.applied().map(|applied| applied.index);
         let summary = json!({
             "file": location, "bytes": backup.len(), "cluster": backup.cluster().to_string(), "applied": applied,
@@ -58,70 +83,14 @@ impl Backup {
     }
 }
 
-/// Create a new cluster from a backup, on a super with an empty data folder
-///
-/// Points, wallets, standings, settings, policies and history are restored. The cluster gets a new genesis: payloads
-/// that were signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
-/// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
-/// with `pingward run`, then add the validators again with `pingward validators add`.
-///
-/// If the previous data folder has survived, what followed the backup is applied again or listed as lost. Named operators,
-/// invitations and join tokens are not restored. The cluster closes no payout until an admin runs
-/// `pingward cluster confirm-restore`.
-#[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward cluster restore lab.backup --config super-1/node.toml")]
-pub struct Restore {
-    /// The backup file
-    file: PathBuf,
-    /// The config of the super that will run the new cluster
-    #[arg(long, value_name = "FILE", default_value = "node.toml")]
-    config: PathBuf,
-    /// The previous data folder of any stopped super; the default is the config's with `.old` after its name
-    #[arg(long, value_name = "DIR")]
-    previous: Option<PathBuf>,
-    /// Apply nothing again, because the previous data folder is wrong or a thief had access to it
-    #[arg(long, conflicts_with = "previous")]
-    no_previous: bool,
-    #[command(flatten)]
-    output: OutputOptions,
+/// Renews the age of the last backup. The file is good even if that fails, so a failure is only a warning.
+async fn report(api: &ApiClient, backup: &StoredBackup) {
+    let why = match timeout(REPORT_TIMEOUT, api.send(Method::POST, "/v1/cluster/backup/report", backup)).await {
+        Ok(Ok(_)) => return,
+        // A cluster with supers of an earlier release records no backups.
+        Ok(Err(failure)) if failure.has_code(Code::UnknownRoute) || failure.has_code(Code::Unsupported) => return,
+        Ok(Err(failure)) => failure.message,
+        Err(_) => "no answer in time".into(),
+    };
+    note(&format!("warning: the backup is complete, but `doctor` and the metrics may not count it: {why}"));
 }
-
-impl Restore {
-    pub fn run(self) -> Result<(), Failure> {
-        let config = config::load(&self.config, &config::environment())?;
-        let default = if self.no_previous { Previous::None } else { Previous::Beside };
-        let previous = self.previous.as_deref().map_or(default, Previous::Folder);
-        let restored = restore::restore(&config, &self.file, previous, system_time_ms()).map_err(restore_failure)?;
-        restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
-        let report = &restored.report;
-        write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
-        if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {
-            note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
-        }
-        note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
-        let summary = json!({
-            "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
-            "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
-        });
-        self.output.print(&summary, |_| {
-            format!(
-                "restored {}, as it was after round {}, as the new cluster {}; start this super: pingward run --config \
-                 {}\n",
-                restored.from,
-                restored.round.0,
-                restored.cluster,
-                self.config.display()
-            )
-        })
-    }
-}
-
-pub fn restore_failure(error: RestoreError) -> Failure {
-    let location = error.file().map(|file| file.display().to_string());
-    let is_usage_error = matches!(error, RestoreError::Role { .. } | RestoreError::Memory { .. });
-    Failure { location, hint: error.hint(), is_usage_error, ..Failure::plain(error.to_string()) }
-}
-
-#[cfg(test)]
-mod tests;

@@ -13,9 +13,10 @@ use commands::text::{Columns, field, short};
 use http::Method;
 use serde_json::json;
 
-use super::backup::{Backup, Restore};
+use super::backup::Backup;
 use super::confirm_restore::ConfirmRestore;
 use super::page::Page;
+use super::restore::Restore;
 use super::set::Set;
 use super::settings::ShowSettings;
 use super::time::Time;

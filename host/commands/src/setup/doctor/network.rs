@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::super::health::local_api;
-use super::{Finding, Verdict, differences, history, service, url};
+use super::{Finding, Verdict, backup, differences, history, service, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::own_port;
@@ -118,6 +118,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
+    findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
     if let Some(group) = &status.group
         && let Ok(policies) = api.read("/v1/policies").await
     {

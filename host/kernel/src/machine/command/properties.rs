@@ -35,6 +35,7 @@ impl Command {
             Self::RaiseLevel(_) => "raise",
             Self::AdjustTime(_) => "adjust_time",
             Self::SpotChecks(_) => "spot_checks",
+            Self::RecordBackup(_) => "record_backup",
             Self::OperateOnce(_) => "operate_once",
         }
     }
@@ -51,7 +52,7 @@ impl Command {
             Self::SealStatement(_) => FeatureLevel::THREE,
             Self::Approve(approval) => approval.level(),
             Self::AdjustTime(_) => FeatureLevel::FIVE,
-            Self::SpotChecks(_) => FeatureLevel::EIGHT,
+            Self::SpotChecks(_) | Self::RecordBackup(_) => FeatureLevel::EIGHT,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -156,6 +157,7 @@ impl Command {
             | Self::ValidatorConnected(_)
             | Self::PolicyReadiness(_)
             | Self::RaiseLevel(_)
+            | Self::RecordBackup(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -198,6 +200,7 @@ impl Command {
             Self::RaiseLevel(raise) => &mut raise.now_ms,
             Self::AdjustTime(adjust) => &mut adjust.now_ms,
             Self::SpotChecks(checks) => &mut checks.now_ms,
+            Self::RecordBackup(backup) => &mut backup.now_ms,
             Self::OperateOnce(once) => &mut once.operate.now_ms,
             Self::Chunk(_)
             | Self::Ready(_)

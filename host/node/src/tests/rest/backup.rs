@@ -128,6 +128,37 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
 }
 
 #[tokio::test]
+async fn a_backup_has_an_age_from_its_report_until_a_restore() {
+    let rig = Rig::new().await.with_followers(1).await;
+    let report =
+        async |cluster: &str| rig.operate("POST", "/v1/cluster/backup/report", &json!({ "cluster": cluster })).await;
+    backup(&rig).await;
+    assert_eq!(report("other").await.code(), "wrong_cluster");
+    assert_eq!(rig.get("/v1/status").await.json()["backup"], json!({ "age_ms": null }));
+    let metrics = rig.get("/metrics").await.text;
+    assert!(metrics.contains("\npingward_has_backup 0") && !metrics.contains("pingward_backup_age"), "{metrics}");
+
+    let cluster = rig.group.read(|state| state.meta.cluster.to_string());
+    for changed in [1, 0] {
+        assert_eq!(report(&cluster).await.json()["changed"], changed);
+    }
+    assert!(rig.get("/v1/status").await.json()["backup"]["age_ms"].is_u64());
+    let metrics = rig.get("/metrics").await.text;
+    assert!(
+        metrics.contains("\npingward_has_backup 1") && metrics.contains("\npingward_backup_age_seconds "),
+        "{metrics}"
+    );
+
+    let dir = tempfile::tempdir().unwrap();
+    let (file, config) = (dir.path().join("lab.backup"), config(dir.path()));
+    std::fs::write(&file, backup(&rig).await).unwrap();
+    key(200).save(&config.key_file).unwrap();
+    restore(&config, &file, Previous::Beside, 1).unwrap();
+    let restored = Rig::on(&Disks::folder(&config.data_dir), false).await;
+    assert_eq!(restored.get("/v1/status").await.json()["backup"], json!({ "age_ms": null }));
+}
+
+#[tokio::test]
 async fn only_one_backup_runs_at_a_time() {
     let rig = Rig::new().await.with_followers(1).await;
     let permit = rig.app.capacity.backups.clone().acquire_owned().await.unwrap();

@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use commands::options::output::Format;
 
 use super::*;

@@ -1,0 +1,112 @@
+//! A folder with a limited number of backups, named like `000012-20270131T020000Z.backup`. The number gives their
+//! order, so that a wrong clock cannot make a new backup look old. Files with other names are never deleted.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+use commands::failure::Failure;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+
+const TIME_AND_SUFFIX: &str = "%Y%m%dT%H%M%SZ.backup";
+
+pub(super) struct BackupFolder {
+    path: PathBuf,
+    keep: NonZeroUsize,
+    /// The backups from before this run with their numbers, oldest first.
+    earlier: Vec<(u64, PathBuf)>,
+    _lock: File,
+}
+
+impl BackupFolder {
+    /// Creates and locks the folder, and deletes the drafts of runs that were killed.
+    pub(super) fn open(path: &Path, keep: NonZeroUsize) -> Result<Self, Failure> {
+        let failed = |error: io::Error| {
+            Failure::new(
+                format!("the folder cannot be used: {error}"),
+                "with --keep, name a folder that you may write to",
+            )
+            .at(path.display().to_string())
+        };
+        fs::create_dir_all(path).map_err(failed)?;
+        let lock = File::open(path).map_err(failed)?;
+        // Some network file systems cannot lock a folder. At worst, one of two simultaneous runs then fails.
+        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
+            let failure = Failure::new("another backup is being written to this folder", "wait until it has ended");
+            return Err(failure.at(path.display().to_string()));
+        }
+        let mut earlier = Vec::new();
+        for entry in fs::read_dir(path).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let Ok(name) = entry.file_name().into_string() else { continue };
+            if let Some(number) = number_of(&name) {
+                earlier.push((number, entry.path()));
+            } else if is_draft(&name) {
+                delete(&entry.path())?;
+            }
+        }
+        earlier.sort();
+        Ok(Self { path: path.into(), keep, earlier, _lock: lock })
+    }
+
+    pub(super) fn next_file(&self, now: Timestamp) -> PathBuf {
+        let number = self.earlier.last().map_or(1, |(number, _)| number.saturating_add(1));
+        self.path.join(format!("{number:06}-{}", now.strftime(TIME_AND_SUFFIX)))
+    }
+
+    /// Call this once the next file is complete, because it is one of those that stay.
+    pub(super) fn delete_oldest(self) -> Result<(), Failure> {
+        self.earlier.iter().rev().skip(self.keep.get() - 1).try_for_each(|(_, file)| delete(file))
+    }
+}
+
+fn number_of(name: &str) -> Option<u64> {
+    let (number, rest) = name.split_once('-')?;
+    DateTime::strptime(TIME_AND_SUFFIX, rest).ok()?;
+    number.parse().ok()
+}
+
+/// Whether [`net::files::create_draft`] gives this name to the draft of a backup.
+fn is_draft(name: &str) -> bool {
+    name.rsplit_once('.').is_some_and(|(backup, suffix)| {
+        number_of(backup).is_some() && suffix.len() == 16 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
+}
+
+fn delete(file: &Path) -> Result<(), Failure> {
+    fs::remove_file(file).map_err(|error| {
+        Failure::new(format!("an old backup cannot be deleted: {error}"), "check the owner and mode of its folder")
+            .at(file.display().to_string())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_backups_and_foreign_files_stay_whatever_the_clock_says() {
+        let dir = tempfile::tempdir().unwrap();
+        let names = [
+            "000001-20990101T000000Z.backup",
+            "000001-20990101T000000Z.backup.gpg",
+            "000002-20270101T000000Z.backup",
+            "2027-01.backup",
+        ];
+        for name in names {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        net::files::create_draft(&dir.path().join("000003-20270102T000000Z.backup")).unwrap();
+        let open = || BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap());
+        let folder = open().unwrap();
+        assert!(open().is_err_and(|failure| failure.message.starts_with("another backup")));
+        assert!(dir.path().join(names[0]).exists(), "the download can still fail");
+        fs::write(folder.next_file(Timestamp::UNIX_EPOCH), "").unwrap();
+        folder.delete_oldest().unwrap();
+        let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);
+    }
+}
