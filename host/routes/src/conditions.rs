@@ -98,6 +98,8 @@ pub struct ChangeAuthor {
     pub if_match: IfMatch,
     /// Digest of the idempotency key.
     pub key: Option<Digest>,
+    /// The digest by which a repeat is recognised; `None` = that of the operation and its reason.
+    pub request: Option<Digest>,
     /// The nodes that must be members.
     pub members: Vec<NodeId>,
 }
@@ -118,7 +120,8 @@ impl FromRequestParts<App> for ChangeAuthor {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let by = OperatorAuth::from_request_parts(parts, app).await?;
         let key = IdempotencyKey::read(&parts.headers)?.map(|key| by.key_digest(&key));
-        Ok(Self { operator: by, if_match: IfMatch::from_request_parts(parts, app).await?, key, members: Vec::new() })
+        let if_match = IfMatch::from_request_parts(parts, app).await?;
+        Ok(Self { operator: by, if_match, key, request: None, members: Vec::new() })
     }
 }
 

@@ -27,6 +27,7 @@ mod csv_file;
 mod operate;
 mod part;
 mod path;
+mod planned;
 mod response;
 mod round_cache;
 mod short_ids;

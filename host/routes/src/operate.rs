@@ -32,7 +32,7 @@ pub async fn propose_operation(
     let command = match (by.key, tag) {
         (Some(key), tag) => {
             require_key_support(app).await?;
-            let request = request_digest(&operate.operation, &operate.reason);
+            let request = by.request.unwrap_or_else(|| request_digest(&operate.operation, &operate.reason));
             Command::OperateOnce(Box::new(OperateOnce { key, request, tag, operate }))
         }
         (None, Some(tag)) => Command::OperateIf(OperateIf { tag, operate }),

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use kernel::State;
 use kernel::members::Member;
+use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, Skip};
-use kernel::members::list::sync::{RowEffect, SyncPlan};
+use kernel::members::list::sync::SyncPlan;
 use kernel::round::facts::Condition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -131,6 +132,10 @@ pub struct ListSynced {
     pub list: String,
     /// Whether this is only a preview.
     pub dry_run: bool,
+    /// Whether an earlier request with the same `Idempotency-Key` has made the sync. The numbers are then those of that
+    /// request, and `changes` is empty.
+    #[serde(default)]
+    pub repeated: bool,
     /// Number of members on the list afterwards.
     pub members: u64,
     /// Number of new members.
@@ -201,7 +206,6 @@ impl SkippedRows {
 impl ListSynced {
     /// Describes a plan as a dry run without warnings.
     pub fn of(plan: &SyncPlan) -> Self {
-        let count = |effect| plan.count(effect) as u64;
         let changes = plan.changes.iter().map(|(effect, node, row)| ListChange {
             kind: effect.name().into(),
             node: node.to_string(),
@@ -209,20 +213,19 @@ impl ListSynced {
             url: row.endpoint.to_string(),
         });
         Self {
-            list: plan.list.clone(),
             dry_run: true,
-            members: plan.members_after as u64,
-            added: count(RowEffect::Added),
-            returned: count(RowEffect::Returned),
-            changed: count(RowEffect::Changed),
-            dropped: count(RowEffect::Dropped),
-            unchanged: plan.unchanged as u64,
             changes: changes.collect(),
             skipped: SkippedRows::all_of(&plan.skipped),
             not_updated: plan.not_updated.clone(),
-            warnings: Vec::new(),
-            preview_digest: plan.digest().to_string(),
+            ..Self::of_summary(&plan.list, &plan.summary())
         }
+    }
+
+    /// Describes a sync by its numbers alone.
+    pub fn of_summary(list: &str, summary: &SyncSummary) -> Self {
+        let SyncSummary { members, added, returned, changed, dropped, unchanged, digest } = *summary;
+        let (list, preview_digest) = (list.into(), digest.to_string());
+        Self { list, members, added, returned, changed, dropped, unchanged, preview_digest, ..Self::default() }
     }
 }
 

@@ -122,10 +122,12 @@ pub const PAYOUTS: usize = 100_000;
 pub const PAYOUT_NAME_CHARS: usize = 64;
 /// Longest payout address, bytes. The unified addresses of Zcash have more than 200.
 pub const PAYOUT_ADDRESS_BYTES: usize = 256;
-/// Most rows of a payout that one command returns, because they are all in one log entry.
+/// Most rows of a payout that one step of a restore returns, or one command below feature level 8.
 pub const RETURNED_ROWS: usize = 10_000;
-/// Most members that one command of a sync changes. With the longest URLs and labels, they still fit a log entry.
+/// Most members that one step of a restore changes in a list, or one command below feature level 8.
 pub const LIST_CHANGE_ROWS: usize = 1_000;
+/// Most members that a sync changes: it can drop all, and add as many.
+pub const SYNC_ROWS: usize = 2 * MEMBERS as usize;
 /// Days for which the points of an absent member wait at least for a payout or an address: more than a quarter.
 pub const PAYOUT_WAIT_DAYS: u64 = 100;
 /// How long the answer to an operator's request with an idempotency key is stored. A script that failed at night can

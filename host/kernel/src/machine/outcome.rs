@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckedRound;
 use crate::machine::attachment::Attachment;
+use crate::members::list::apply::SyncSummary;
 use crate::members::outages::OutageRow;
 use crate::members::owner::OwnerChange;
 use crate::members::owner::past::PastOwner;
@@ -19,7 +20,7 @@ use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
-use crate::points::payout::{Payout, PayoutRow};
+use crate::points::payout::{Payout, PayoutRow, Share};
 use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents, OrderResult};
@@ -128,7 +129,13 @@ pub enum Reply {
         /// `false` if an earlier command has done that, and this one has moved nothing.
         #[n(1)]
         is_new: bool,
+        /// The rows that this command has returned; `None` for a close, and below feature level 8.
+        #[n(2)]
+        returned: Option<Share>,
     },
+    /// The list equals the rows of the sync.
+    #[n(11)]
+    Synced(#[n(0)] SyncSummary),
 }
 
 /// A candidate that a newer one replaced.

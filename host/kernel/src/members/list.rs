@@ -1,8 +1,8 @@
 //! Listed members: servers that an operator has put on a list, and that run no follower. See `protocol.md#lists`.
 //!
 //! A listed member is an ordinary member with an approved endpoint, and with a key whose secret nobody knows. So it has no stream,
-//! gets no pings and sends no hello. Every super checks it, and the result is its presence. [`rows`] reads a list, and [`sync`]
-//! makes the members equal to it.
+//! gets no pings and sends no hello. Every super checks it, and the result is its presence. [`rows`] reads a list, [`sync`]
+//! plans its changes, and [`apply`] makes them.
 //!
 //! Invariants: a listed member earns nothing until it has an owner. From then on, no operator gives it another owner or another
 //! server, or gives its present URL to another member.
@@ -21,6 +21,7 @@ use crate::checks::service::NAME_BYTES;
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, ClusterEvent, Effects, Ip, NodeId, Rejection, Reply, State};
 
+pub mod apply;
 pub mod locator;
 pub mod rows;
 pub mod sync;

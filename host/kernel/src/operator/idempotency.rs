@@ -37,6 +37,17 @@ pub struct AnsweredRequest {
     pub undone_by_restore: bool,
 }
 
+impl AnsweredRequest {
+    /// The answer to a later request that has the same key, and this digest of its content.
+    pub fn reply_to(&self, request: Digest) -> Result<Reply, Rejection> {
+        if self.request == request { Ok(self.reply.clone()) } else { Err(Rejection::KeyUsed { now_ms: self.now_ms }) }
+    }
+
+    fn has_expired(&self, now_ms: u64) -> bool {
+        self.now_ms.saturating_add(IDEMPOTENCY_KEY_MS) <= now_ms
+    }
+}
+
 /// The digest by which a repeated request is recognised: it covers the operation and its reason.
 pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
     // Encoding into memory does not fail.
@@ -50,17 +61,19 @@ impl State {
         self.answered_requests.values().rev().find(|answered| answered.key == *key)
     }
 
+    /// The answer that `apply` would repeat for a request; `None` if its key is unused or has expired.
+    pub fn first_reply(&self, key: &Digest, request: Digest) -> Result<Option<Reply>, Rejection> {
+        let answered = self.answered_request(key).filter(|answered| !answered.has_expired(self.meta.confirmed_ms()));
+        answered.map(|answered| answered.reply_to(request)).transpose()
+    }
+
     /// Applies an operator's decision, unless it was applied before with the same key.
     pub(crate) fn operate_once(&mut self, once: &OperateOnce, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(once.operate.now_ms);
         let confirmed_ms = self.meta.confirmed_ms();
-        self.drop_answered_requests(|oldest, _| oldest.now_ms.saturating_add(IDEMPOTENCY_KEY_MS) <= confirmed_ms, fx);
+        self.drop_answered_requests(|oldest, _| oldest.has_expired(confirmed_ms), fx);
         if let Some(answered) = self.answered_request(&once.key) {
-            return if answered.request == once.request {
-                Ok(answered.reply.clone())
-            } else {
-                Err(Rejection::KeyUsed { now_ms: answered.now_ms })
-            };
+            return answered.reply_to(once.request);
         }
         let settled = self.meta.settled;
         let reply = match once.tag {

@@ -64,6 +64,7 @@ impl State {
             }
             Operation::Admit { node, terms } => self.admit_key(*node, terms, decision, fx),
             Operation::ChangeList(change) => self.change_list(change, decision, fx),
+            Operation::SyncList(sync) => self.sync_list(sync, decision, fx),
             Operation::VerifyOwner { node, owner } => self.verify_owner(*node, *owner, decision, fx),
             Operation::SetLabels { node, labels } => self.set_labels(*node, labels, decision, fx),
             Operation::SetPage(change) => self.set_page(change, decision, fx),
@@ -87,6 +88,9 @@ impl State {
             Operation::Rollback(slot) => self.roll_back_by_operator(*slot, decision, fx),
             Operation::SetBuiltin { slot, policy } => self.set_builtin(*slot, *policy, decision, fx),
             Operation::StoreFilePolicy { slot, policy } => self.store_file_policy(*slot, *policy, decision, fx),
+            Operation::AddValidator(validator) if operate.by == AuthMethod::File => {
+                self.add_listed_validator(validator, decision, fx)
+            }
             Operation::AddValidator(validator) => self.add_validator(validator, decision, fx),
             Operation::RemoveValidator(node) => self.remove_validator(*node, decision, fx),
             Operation::RemoveMember(node) => self.remove_member(*node, decision, fx),

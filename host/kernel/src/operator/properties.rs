@@ -132,6 +132,7 @@ impl Operation {
             Self::SetClass { node, .. } => (Operator, Some(Class(*node)), Assumed(any), Allowed, Kept, Nobody),
             Self::ApproveEndpoint { endpoint, .. } => (Admin, None, level_of(endpoint), Allowed, Kept, Nobody),
             Self::ChangeList(_) => (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody),
+            Self::SyncList(_) => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Kept, Nobody),
             Self::VerifyOwner { .. } => {
                 (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Approvers(Scope::Payouts))
             }

@@ -185,7 +185,7 @@ fn compare_payout(state: &State, request: &PayoutRequest, outcome: &Outcome) {
     let plan = state.plan_payout(request);
     assert_eq!(plan.as_ref().err(), outcome.reply.as_ref().err());
     let Ok(plan) = plan else { return };
-    let Ok(Reply::Payout { payout, is_new }) = &outcome.reply else { panic!("{:?}", outcome.reply) };
+    let Ok(Reply::Payout { payout, is_new, .. }) = &outcome.reply else { panic!("{:?}", outcome.reply) };
     assert_eq!(matches!(plan, PayoutPlan::New(..)), *is_new);
     let (PayoutPlan::New(planned, _) | PayoutPlan::Closed(planned)) = plan;
     // The summary has the digest of the rows.

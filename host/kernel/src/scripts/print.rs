@@ -124,7 +124,8 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
         Ok(Reply::Transferred(done)) => {
             format!("transferred {}, credited {}, wallet {}", done.amount, done.credited, done.wallet)
         }
-        Ok(Reply::Payout { payout, is_new }) => {
+        Ok(Reply::Synced(summary)) => format!("synced {}", summary.members),
+        Ok(Reply::Payout { payout, is_new, .. }) => {
             let rows = world.stored_rows.payout_rows[&payout.number].iter();
             let rows = rows.map(|row| format!("{} {} to {}", name(row.node), row.points, row.address));
             let kept = [

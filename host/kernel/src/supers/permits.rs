@@ -16,7 +16,7 @@ use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
-use crate::{AuthMethod, ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State};
+use crate::{AuthMethod, ChangeSubject, Digest, Effects, FeatureLevel, NodeId, Rejection, Reply, State};
 
 crate::named_enum! {
     /// A role that needs the operator's consent.
@@ -141,6 +141,20 @@ impl State {
             Some((other, ..)) => Err(Rejection::Permit(PermitError::AddressTaken(other))),
             None => self.check_single_role(applicant),
         }
+    }
+
+    /// Adds a validator whose address is in a config file. The set may have changed while the super dialled it.
+    pub(crate) fn add_listed_validator(
+        &mut self,
+        validator: &Validator,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if self.has_level(FeatureLevel::EIGHT) {
+            let Validator { node, name, address, .. } = validator.clone();
+            self.check_listed(&Applicant { node, name, address, role: TrustedRole::Validator })?;
+        }
+        self.add_validator(validator, decision, fx)
     }
 
     fn check_single_role(&self, applicant: &Applicant) -> Result<(), Rejection> {

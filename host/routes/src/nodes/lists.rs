@@ -1,24 +1,30 @@
 //! Lists of members without a follower: their sync, and the first owner of such a member.
 
+use std::sync::Arc;
+
 use api::problem::{Code, Problem};
 use api::view::{Changed, FirstOwnerBody, ListSynced, Lists, SyncListBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::format::{exact_duration, pluralize};
+use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
-use kernel::{FeatureLevel, NodeId, Operation};
+use kernel::{FeatureLevel, NodeId, Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{apply_change, propose_operation};
+use crate::operate::apply_change;
 use crate::path::PathParam;
+use crate::planned::PlannedChange;
 use crate::response::{ChangeResponse, ReadResponse};
 
 /// Maximum bytes of a list: 100,000 rows with some labels.
 const LIST_BYTES: usize = 32 << 20;
+/// How often a sync is planned, if other changes of its list reach the log first.
+const ATTEMPTS: usize = 3;
 /// Shorter rounds are more than the owner of a server expects from a check, ms.
 const POLITE_INTERVAL_MS: u64 = 60_000;
 
@@ -34,7 +40,7 @@ pub async fn lists(
 /// Makes the members of a list equal to these rows.
 ///
 /// Every super checks a listed member in every round; it needs no follower. A member whose row is missing leaves the queue without
-/// a strike, and gets its history back if the row returns. Repeating the request changes nothing, or completes an interrupted sync.
+/// a strike, and gets its history back if the row returns. A sync makes all of its changes or none.
 #[utoipa::path(put, path = "/v1/lists/{list}", tag = "operator", request_body = SyncListBody,
     params(("list" = String, Path, description = "The name of the list: 1 to 32 of a-z, 0-9 and -")),
     responses((status = 200, body = ListSynced), (status = 409, description = "list_shrinks"), (status = 412, description = "changed")))]
@@ -44,34 +50,74 @@ pub async fn sync_list(
     PathParam(list): PathParam<String>,
     JsonBody(body): JsonBody<SyncListBody, LIST_BYTES>,
 ) -> Result<ChangeResponse<ListSynced>, Problem> {
-    let SyncListBody { rows, dry_run, allow_shrink, preview_digest, reason } = body;
     app.require_level(FeatureLevel::SEVEN).await?;
-    // The copy is cheap, and the plan then holds no lock.
-    let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
-    state.check_reason(&reason)?;
-    let plan = move || {
-        let rows: Vec<InputRow> = rows.into_iter().map(Into::into).collect();
-        let plan = state.plan_sync(&list, prepare(&rows))?;
-        if plan.shrinks() && !allow_shrink {
-            let (dropped, before) = (plan.count(RowEffect::Dropped), pluralize(&plan.members_before, "node", "nodes"));
-            return Err(Problem::new(
-                Code::ListShrinks,
-                format!("this would drop {dropped} of the {before} of the list {list}"),
-            ));
+    let request = (list.clone(), body.clone());
+    let change = PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, request).await?;
+    let sync = Arc::new(SyncRequest { list, body, change });
+    for _ in 0..ATTEMPTS {
+        // The copy is cheap, and the plan then holds no lock.
+        let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
+        let shared = Arc::clone(&sync);
+        let (planned, operations) =
+            app.capacity.lists.run(app.capacity_timeout(), move || shared.plan(&state)).await??;
+        let answer = match sync.change.propose(&app, operations).await {
+            Err(problem) if problem.code == Code::Changed => continue,
+            Err(problem) => return Err(problem),
+            // The first request with this key was still in flight, and had another plan.
+            Ok(Some(Reply::Synced(first))) if first.digest.to_string() != planned.preview_digest => {
+                sync.repeated(&first, planned)
+            }
+            Ok(_) => planned,
+        };
+        return Ok(ChangeResponse(StatusCode::OK, answer));
+    }
+    let detail = format!("other requests keep changing the list {}; this sync was not applied", sync.list);
+    Err(Problem::new(Code::Changed, detail).hint("`pingward changes` shows who changes it; then sync again"))
+}
+
+struct SyncRequest {
+    list: String,
+    body: SyncListBody,
+    change: PlannedChange,
+}
+
+impl SyncRequest {
+    /// The answer, and the operations that make it true. What is tested here also holds in the log, because `apply` refuses
+    /// a plan whose list has changed.
+    fn plan(&self, state: &Cluster) -> Result<(ListSynced, Vec<Operation>), Problem> {
+        let Self { list, body, change } = self;
+        state.check_reason(&body.reason)?;
+        let rows: Vec<InputRow> = body.rows.iter().cloned().map(Into::into).collect();
+        let plan = state.plan_sync(list, prepare(&rows));
+        if let Some(Reply::Synced(first)) = change.first_reply(state)? {
+            // The sync was applied, even if the cluster has no capacity for it any more.
+            let planned = plan.as_ref().map(ListSynced::of).unwrap_or_default();
+            return Ok((self.repeated(&first, planned), Vec::new()));
         }
-        Ok((ListSynced { dry_run, warnings: warnings(&state, &plan), ..ListSynced::of(&plan) }, plan.parts()))
-    };
-    let (answer, parts) = app.capacity.lists.run(app.capacity_timeout(), plan).await??;
-    if preview_digest.is_some_and(|digest| digest != answer.preview_digest && !parts.is_empty()) {
-        return Err(Problem::new(Code::Changed, "the list has changed since the preview; nothing was changed")
-            .hint("repeat the sync, and check its new preview"));
+        let plan = plan?;
+        let answer = ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(&plan) };
+        if !plan.changes.is_empty() && body.preview_digest.as_ref().is_some_and(|it| *it != answer.preview_digest) {
+            let effect = if change.is_whole {
+                "this sync was not applied"
+            } else {
+                "if this sync was interrupted, a part of it is applied"
+            };
+            let detail = format!("the list {list} has changed since the preview; {effect}");
+            return Err(Problem::new(Code::Changed, detail).hint("repeat the sync, and check its new preview"));
+        }
+        if plan.shrinks() && !body.allow_shrink {
+            let before = pluralize(&plan.members_before, "node", "nodes");
+            let detail = format!("this would drop {} of the {before} of the list {list}", answer.dropped);
+            return Err(Problem::new(Code::ListShrinks, detail));
+        }
+        Ok((answer, if body.dry_run { Vec::new() } else { state.sync_operations(&plan) }))
     }
-    for part in parts.into_iter().filter(|_| !dry_run) {
-        // The parts are several commands, and a repetition has no second effect anyway.
-        let by = ChangeAuthor { key: None, ..by.clone() };
-        propose_operation(&app, by, reason.clone(), Operation::ChangeList(Box::new(part))).await?;
+
+    /// The state stores only the numbers of the first answer, so the skipped rows come from a new plan.
+    fn repeated(&self, first: &SyncSummary, planned: ListSynced) -> ListSynced {
+        let ListSynced { skipped, not_updated, .. } = planned;
+        ListSynced { repeated: true, skipped, not_updated, ..ListSynced::of_summary(&self.list, first) }
     }
-    Ok(ChangeResponse(StatusCode::OK, answer))
 }
 
 fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {

@@ -191,7 +191,8 @@ pub struct ReturnAnswer {
     pub dry_run: bool,
     /// The rows that this request returns. Those that were returned before do not count.
     pub returned: MembersAndPoints,
-    /// The 20 of them with the most points, the largest first.
+    /// The 20 of them with the most points, the largest first. Empty in the answer to a repeated request, and if another
+    /// request has returned some of the rows at the same time.
     pub largest_rows: Vec<PayoutRowView>,
     /// What the next payout would do with these points.
     #[serde(default)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use api::problem::Code;
 use api::view::{ListRowBody, ListSynced, SyncListBody};
 use clap::Args;
-use commands::client::{ApiClient, decode};
+use commands::client::{ApiClient, decode, is_outcome_unknown};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
@@ -104,7 +104,16 @@ impl SyncList {
         self.confirm.ask(&format!("Change the list `{}`: {}?", self.list, counts(&preview.synced)))?;
         body.dry_run = false;
         body.preview_digest = Some(preview.synced.preview_digest);
-        let done = self.send(&api, &body, &file).await?;
+        let mut done = self.send(&api, &body, &file).await.map_err(|failure| {
+            let hint = "the sync may have been applied; run the command again, which changes only what still differs";
+            if is_outcome_unknown(&failure) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
+        })?;
+        // The first answer was lost. The digest has ensured that its changes were those of the preview.
+        if done.synced.repeated
+            && let Some((changes, previewed)) = done.json.get_mut("changes").zip(preview.json.get("changes"))
+        {
+            changes.clone_from(previewed);
+        }
         output.print(&done.json, |_| summary(&done.synced))?;
         check_complete(&done.synced)
     }

@@ -39,11 +39,13 @@ impl Cluster {
             self.mirrors.insert(node, mirror);
             self.listed.push(ListedMirror { name, node });
         }
-        let read = self.read(|state| (state.plan_sync(LIST, prepare(&rows)), state.meta.page.is_some()));
-        let (plan, has_page) = read.ok_or_else(|| self.no_super_runs())?;
-        let plan = plan.map_err(|rejection| cannot_list(&Problem::from(rejection).detail))?;
-        for part in plan.parts() {
-            self.set_up(Operation::ChangeList(Box::new(part))).await?;
+        let read = self.read(|state| {
+            let operations = state.plan_sync(LIST, prepare(&rows)).map(|plan| state.sync_operations(&plan));
+            (operations, state.meta.page.is_some())
+        });
+        let (operations, has_page) = read.ok_or_else(|| self.no_super_runs())?;
+        for operation in operations.map_err(|rejection| cannot_list(&Problem::from(rejection).detail))? {
+            self.set_up(operation).await?;
         }
         if !has_page && !rows.is_empty() {
             let [title, text, group_by] = [TITLE, TEXT, LABEL].map(|text| Some(text.into()));

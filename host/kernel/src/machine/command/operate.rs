@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 use super::Super;
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
+use crate::members::list::apply::ListSync;
 use crate::members::list::sync::ListChange;
 use crate::operator::config_file::FileReading;
 use crate::operator::names::OperatorRole;
@@ -407,6 +408,10 @@ pub enum Operation {
     /// Adds, changes and drops members of a list. From feature level 7 on.
     #[n(108)]
     ChangeList(#[n(0)] Box<ListChange>),
+    /// Makes all changes of a sync, or none if its plan is outdated. From feature level 8 on, supers propose this instead
+    /// of [`Operation::ChangeList`].
+    #[n(130)]
+    SyncList(#[n(0)] Box<ListSync>),
     /// Gives a listed member its first owner. From feature level 7 on.
     #[n(109)]
     VerifyOwner {

@@ -1,30 +1,28 @@
-//! Makes the members of a list equal to its rows.
+//! Plans a sync: the changes that make the members of a list equal to its rows.
 //!
-//! A super [plans](State::plan_sync) with the whole list, and proposes only the difference, in [parts](ListChange) that fit a log
-//! entry. `apply` tests each row again. If a part is lost, the same sync completes the change.
+//! A super plans with the whole list, outside of the log. [`apply`](super::apply) tests that the plan is still true.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::apply::SyncSummary;
+use super::key_of;
 use super::rows::{ListRow, Prepared, Skip};
-use super::{ListEntry, key_of, placeholder_ip};
 use crate::base::limits::LIST_CHANGE_ROWS;
 use crate::checks::service::{Endpoint, EndpointKey};
 use crate::members::admission::AdmissionError;
-use crate::members::{Absence, Member, QueueState};
-use crate::operator::operate::Decision;
+use crate::members::{Member, QueueState};
 use crate::points::receipts::content_digest;
-use crate::{ChangeSubject, Digest, Effects, FeatureLevel, NodeId, Rejection, Reply, State, is_name};
+use crate::{FeatureLevel, NodeId, Rejection, State, is_name};
 
 /// A sync that drops more than the list's members divided by this is probably a mistake.
 const SHRINK_DIVISOR: usize = 5;
 
-/// See [`Operation::ChangeList`](crate::Operation::ChangeList).
+/// A difference between a list and its file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ListChange {
     #[n(0)]
@@ -35,6 +33,24 @@ pub struct ListChange {
     /// The rows that are new, back or changed.
     #[n(2)]
     pub rows: Vec<ListRow>,
+}
+
+impl ListChange {
+    pub(super) fn of(list: &str, changes: &[(RowEffect, NodeId, ListRow)]) -> Self {
+        let mut change = Self { list: list.into(), dropped: Vec::new(), rows: Vec::new() };
+        for (effect, node, row) in changes {
+            if *effect == RowEffect::Dropped {
+                change.dropped.push(*node);
+            } else {
+                change.rows.push(row.clone());
+            }
+        }
+        change
+    }
+
+    pub(super) const fn size(&self) -> usize {
+        self.dropped.len() + self.rows.len()
+    }
 }
 
 crate::named_enum! {
@@ -57,7 +73,8 @@ pub struct SyncPlan {
     /// The number of members on the list before and after.
     pub members_before: usize,
     pub members_after: usize,
-    /// The members that change, each with its row. A dropped one has its last row.
+    /// The members that change, each with its row. A dropped one has its last row, and comes first, because it makes
+    /// room in the queue.
     pub changes: Vec<(RowEffect, NodeId, ListRow)>,
     pub unchanged: usize,
     /// By position in the input, ascending.
@@ -79,30 +96,27 @@ impl SyncPlan {
         lost > 0 && self.members_after == 0 || dropped > 1 && dropped * SHRINK_DIVISOR > self.members_before
     }
 
-    /// The changes to propose, in order. Dropped members come first, because they make room in the queue.
+    /// The changes in the parts that supers of earlier releases apply, and of which they compute the digest.
     pub fn parts(&self) -> Vec<ListChange> {
-        let mut changes: Vec<_> = self.changes.iter().collect();
-        changes.sort_by_key(|(effect, ..)| *effect != RowEffect::Dropped);
-        let part = |changes: &[&(RowEffect, NodeId, ListRow)]| {
-            let (dropped, others): (Vec<_>, Vec<_>) =
-                changes.iter().copied().partition(|it| it.0 == RowEffect::Dropped);
-            ListChange {
-                list: self.list.clone(),
-                dropped: dropped.into_iter().map(|(_, node, _)| *node).collect(),
-                rows: others.into_iter().map(|(.., row)| row.clone()).collect(),
-            }
-        };
-        changes.chunks(LIST_CHANGE_ROWS).map(part).collect()
+        self.changes.chunks(LIST_CHANGE_ROWS).map(|changes| ListChange::of(&self.list, changes)).collect()
     }
 
-    /// Is the same for two plans with the same changes.
-    pub fn digest(&self) -> Digest {
-        content_digest(&self.parts())
+    pub fn summary(&self) -> SyncSummary {
+        let count = |effect| self.count(effect) as u64;
+        SyncSummary {
+            members: self.members_after as u64,
+            added: count(RowEffect::Added),
+            returned: count(RowEffect::Returned),
+            changed: count(RowEffect::Changed),
+            dropped: count(RowEffect::Dropped),
+            unchanged: self.unchanged as u64,
+            digest: content_digest(&self.parts()),
+        }
     }
 }
 
 /// The members with which a row of one list can conflict.
-struct Neighbours<'a> {
+pub(super) struct Neighbours<'a> {
     state: &'a State,
     /// The approved endpoints outside of the list.
     taken: BTreeSet<EndpointKey<'a>>,
@@ -111,7 +125,7 @@ struct Neighbours<'a> {
 }
 
 impl<'a> Neighbours<'a> {
-    fn of(state: &'a State, list: &str) -> Result<Self, Rejection> {
+    pub(super) fn of(state: &'a State, list: &str) -> Result<Self, Rejection> {
         if !is_name(list) {
             return Err(Rejection::Malformed { what: format!("the list's name: {}", crate::ParseIdError::Name) });
         }
@@ -129,7 +143,7 @@ impl<'a> Neighbours<'a> {
     }
 
     /// `node` is the [key](key_of) of the row.
-    fn effect_of(&self, node: NodeId, row: &ListRow) -> Result<(RowEffect, NodeId), Skip> {
+    pub(super) fn effect_of(&self, node: NodeId, row: &ListRow) -> Result<(RowEffect, NodeId), Skip> {
         let member = self.state.members.get(&node).filter(|member| member.is_listed());
         match self.state.check_key(&node) {
             Err(AdmissionError::Replaced(_)) => return Err(Skip::TakenOver),
@@ -251,7 +265,7 @@ impl State {
         Ok(plan)
     }
 
-    fn check_list_capacity<T>(&self, changes: &[(RowEffect, NodeId, T)]) -> Result<(), Rejection> {
+    pub(super) fn check_list_capacity<T>(&self, changes: &[(RowEffect, NodeId, T)]) -> Result<(), Rejection> {
         let count = |wanted| changes.iter().filter(|(effect, ..)| *effect == wanted).count() as u64;
         let (added, settings) = (count(RowEffect::Added), &self.meta.settings);
         let entering = added + count(RowEffect::Returned);
@@ -270,91 +284,5 @@ impl State {
             return Ok(());
         };
         Err(Rejection::Full { what })
-    }
-
-    /// Applies one part of a sync. A row that no longer fits is left out. Returns the number of members that changed.
-    pub(crate) fn change_list(
-        &mut self,
-        change: &ListChange,
-        decision: Decision<'_>,
-        fx: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        let ListChange { list, dropped, rows } = change;
-        let ids: BTreeSet<&str> = rows.iter().map(|row| row.id.as_str()).collect();
-        if dropped.len() + rows.len() > LIST_CHANGE_ROWS
-            || ids.len() < rows.len()
-            || !rows.iter().all(|row| row.is_valid() && row.labels.check_level(self.meta.level).is_ok())
-        {
-            return Err(Rejection::Malformed { what: "the rows of the list".into() });
-        }
-        let neighbours = Neighbours::of(self, list)?;
-        let is_on_list = |node: &&NodeId| {
-            let entry = self.members.get(node).and_then(Member::list_entry);
-            entry.is_some_and(|entry| entry.list == *list && !entry.is_dropped)
-        };
-        let dropped: BTreeSet<&NodeId> = dropped.iter().filter(is_on_list).collect();
-        let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, *node, None)).collect();
-        let effects = rows.iter().filter_map(|row| {
-            neighbours.effect_of(key_of(list, &row.id), row).ok().map(|(effect, node)| (effect, node, Some(row)))
-        });
-        changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
-        self.check_list_capacity(&changes)?;
-        // Other labels, such as a score, may change with each sync, and would fill the change log.
-        let keys = self.deciding_labels();
-        let labels_of = |state: &Self, node| state.members.get(node).map(|member| member.labels_among(&keys));
-        for (_, node, row) in &changes {
-            let before = labels_of(self, node);
-            match row {
-                Some(row) => self.put_row(list, *node, row, fx),
-                None => self.drop_row(*node, fx),
-            }
-            if let Some((before, after)) = before.zip(labels_of(self, node))
-                && before != after
-            {
-                decision.log_change(ChangeSubject::Labels(*node), before.to_string(), after.to_string(), fx);
-            }
-        }
-        let counts =
-            RowEffect::ALL.map(|wanted| (changes.iter().filter(|(effect, ..)| *effect == wanted).count(), wanted));
-        let counts: Vec<_> =
-            counts.iter().filter(|(count, _)| *count > 0).map(|(count, effect)| format!("{count} {effect}")).collect();
-        if !changes.is_empty() {
-            decision.log_change(ChangeSubject::List(list.clone()), String::new(), counts.join(", "), fx);
-        }
-        Ok(Reply::Changed { count: changes.len() as u64 })
-    }
-
-    /// The member enters the queue with the next settlement.
-    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, fx: &mut Effects) {
-        let settled = self.meta.settled;
-        if !self.members.contains_key(&node) {
-            // A forgotten member does not get its owner back, because its id may now stand for another server.
-            self.add_absent_member(node, String::new(), placeholder_ip(&node));
-        }
-        let Some(member) = self.members.get_mut(&node) else { return };
-        let entry = ListEntry { list: list.into(), id: row.id.clone(), is_dropped: false, labels: row.labels.clone() };
-        // The row is back before its removal took effect.
-        if member.is_dropped() && member.hot.queue_state == QueueState::Leaving {
-            member.hot.queue_state = QueueState::Queued;
-        }
-        let was_dropped = member.is_dropped();
-        member.profile.list_entry = Some(Box::new(entry));
-        if was_dropped {
-            member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
-        }
-        member.profile.name = row.name();
-        member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
-        fx.store_profile(node, member);
-        fx.store_hot(member.profile.number);
-    }
-
-    fn drop_row(&mut self, node: NodeId, fx: &mut Effects) {
-        self.dequeue(node, fx);
-        let Some(member) = self.members.get_mut(&node) else { return };
-        member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
-        member.profile.list_entry.iter_mut().for_each(|entry| entry.is_dropped = true);
-        // A member that a restore has taken out of the queue would otherwise keep its place in the pool.
-        member.hot.absence = Absence::NONE;
-        fx.store_profile(node, member);
     }
 }

@@ -20,6 +20,7 @@ use crate::{Command, Join, Operation, Points, Standing, testing};
 mod bans;
 mod columns;
 mod edits;
+mod races;
 
 const OWNER: u8 = 50;
 
@@ -48,8 +49,8 @@ impl World {
 
     fn sync(&mut self, lines: &[&str]) -> SyncPlan {
         let plan = self.state.plan_sync("mirrors", prepare(&rows(lines))).unwrap();
-        for part in plan.parts() {
-            self.operate("", Operation::ChangeList(part.into())).reply.unwrap();
+        for operation in self.state.sync_operations(&plan) {
+            self.operate("", operation).reply.unwrap();
         }
         plan
     }

@@ -2,7 +2,7 @@ use alloc::vec::Vec;
 
 use super::*;
 use crate::scripts::world::{World, node};
-use crate::{Operation, Settings, Super, testing};
+use crate::{Command, Operate, Operation, Settings, Super, testing};
 
 const UNKNOWN: Result<Reply, Rejection> = Err(Rejection::Permit(PermitError::Unknown));
 
@@ -67,4 +67,16 @@ fn permits_are_limited_in_number_and_time_and_can_be_revoked() {
     assert_eq!(join(world, 1, "A", role), UNKNOWN);
     issue(world, PERMITS, role).unwrap();
     assert_eq!(world.state.meta.permits.as_ref().map(Vec::len), Some(1));
+}
+
+#[test]
+fn of_two_validators_at_a_listed_address_the_first_in_the_log_keeps_it() {
+    let mut world = World::create(Settings::default(), &[]);
+    let mut add = |name| {
+        let operation = Operation::AddValidator(applicant(name, TrustedRole::Validator).to_validator());
+        let (by, now_ms) = (AuthMethod::File, world.now_ms);
+        world.apply(Command::Operate(Operate { by, reason: String::new(), now_ms, operation, author: None })).reply
+    };
+    add("A").unwrap();
+    assert_eq!(add("B"), Err(Rejection::Permit(PermitError::AddressTaken(node("A")))));
 }

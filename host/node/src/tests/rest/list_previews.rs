@@ -1,9 +1,10 @@
-//! The preview of a list's sync: its warnings, and the digest that binds a sync to it.
+//! The preview of a list's sync: its warnings, and the digest that binds a sync to it, also in races and repeats.
 
 use axum::http::StatusCode;
 use kernel::members::list::key_of;
 use serde_json::{Value, json};
 
+use super::idempotency::send;
 use super::rig::{Answer, Rig, RigOptions, id};
 
 const A: &str = "http://a.example";
@@ -139,4 +140,48 @@ async fn a_listed_member_is_found_by_its_host_or_url() {
         assert_eq!(rig.read(&format!("/v1/nodes/{text}")).await["name"], name);
     }
     assert_eq!(rig.read("/v1/nodes?keys=a.example").await["nodes"].as_array().unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn racing_syncs_leave_the_list_equal_to_one_file() {
+    for has_digests in [false, true] {
+        let rig = Rig::new().await;
+        let (one, other) = ([A, B], [A, C]);
+        let mut options = [json!({}), json!({})];
+        if has_digests {
+            options = [preview(&rig, &one).await, preview(&rig, &other).await]
+                .map(|shown| json!({ "preview_digest": shown["preview_digest"] }));
+        }
+        let [for_one, for_other] = options;
+        let answers = tokio::join!(sync(&rig, &one, for_one), sync(&rig, &other, for_other));
+        let mut results = [&answers.0, &answers.1].map(|it| (it.status.as_u16(), it.json()["dropped"].as_u64()));
+        results.sort_unstable();
+        assert_eq!(results, [(200, Some(0)), if has_digests { (412, None) } else { (200, Some(1)) }]);
+        assert_eq!(rig.read("/v1/lists").await["lists"][0]["members"], 2);
+    }
+}
+
+#[tokio::test]
+async fn a_repeat_says_what_its_sync_applied_and_does_not_undo_a_later_one() {
+    let rig = Rig::new().await;
+    let put = async |body: &Value| send(&rig.router, "key", ("PUT", "/v1/lists/mirrors"), body).await;
+    let body = json!({ "rows": [{ "url": A }, { "url": B }, { "url": "rsync://a.example" }] });
+    let mut expected = put(&body).await.ok();
+    assert_eq!(json!([expected["added"], expected["repeated"]]), json!([2, false]));
+    sync(&rig, &[A, C], json!({})).await.ok();
+
+    expected["repeated"] = json!(true);
+    expected["changes"] = json!([]);
+    expected["warnings"] = json!([]);
+    assert_eq!(put(&body).await.ok(), expected);
+    assert_eq!(put(&json!({ "rows": [{ "url": A }] })).await.code(), "key_used");
+    assert_eq!(preview(&rig, &[A, C]).await["changes"], json!([]));
+}
+
+#[tokio::test]
+async fn at_level_7_a_refused_repeat_admits_that_a_part_may_be_applied() {
+    let rig = Rig::at_level(kernel::FeatureLevel::SEVEN).await;
+    let options = json!({ "preview_digest": preview(&rig, &[A, B]).await["preview_digest"] });
+    sync(&rig, &[A], json!({})).await.ok();
+    assert!(sync(&rig, &[A, B], options).await.text.contains("a part of it is applied"));
 }

@@ -314,7 +314,11 @@ async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period
         column(&rig.read(&path).await["payouts"], "payout")
     };
     set_address(&rig, 1, 1, "closed").await;
-    close(&rig, json!({ "name": "a", "until": first })).await.ok();
+    for _ in 0..2 {
+        let body = json!({ "name": "a", "until": first });
+        let closed = super::idempotency::send(&rig.router, "key", ("POST", "/v1/payouts"), &body).await.ok();
+        assert_eq!(closed["repeated"], false, "a repeat with its key gets the first answer");
+    }
     set_address(&rig, 2, 1, "late").await;
     close(&rig, json!({ "name": "a-late", "until": first })).await.ok();
     assert_eq!([listed(1).await, listed(2).await], [json!(["a"]), json!(["a-late"])]);
@@ -323,4 +327,18 @@ async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period
     close(&rig, json!({ "name": "b", "until": second })).await.ok();
     close(&rig, json!({ "name": "c" })).await.ok();
     assert_eq!([listed(1).await, listed(2).await], [json!(["a", "b"]), json!(["a-late"])]);
+}
+
+#[tokio::test]
+async fn racing_and_repeated_returns_say_what_each_has_moved() {
+    let rig = rig().await;
+    close(&rig, json!({ "name": "a" })).await.ok();
+    let give_back = async |key: &str, body: Value| {
+        let answer = super::idempotency::send(&rig.router, key, ("POST", "/v1/payouts/a/returns"), &body).await;
+        answer.ok()["returned"]["points"].as_u64().unwrap()
+    };
+    let both = async || tokio::join!(give_back("one", json!({ "address": "DE02 1203" })), give_back("all", json!({})));
+    let first = both().await;
+    assert_eq!(first.0 + first.1, 50);
+    assert_eq!(both().await, first);
 }

@@ -37,10 +37,11 @@ pub async fn close(
     if let Some(until_ms) = cut_off::parse(body.until.as_deref(), body.tz.as_deref())? {
         app.require_level(FeatureLevel::SIX).await?;
         // A repeat must get its answer even if history no longer reaches back to the cut-off.
-        let name = body.name.clone();
-        let read = move |state: &Cluster| state.payout(&name).cloned();
-        if let Some(payout) = app.read(app.await_linearizable().await?, read).await?.body {
-            return Ok(closed(&payout, false));
+        let (name, key) = (body.name.clone(), by.key);
+        let read =
+            move |state: &Cluster| state.payout(&name).map(|payout| closed(payout, was_closed_by(state, key, payout)));
+        if let Some(answer) = app.read(app.await_linearizable().await?, read).await?.body {
+            return Ok(answer);
         }
         let (until, kept) = cut_off::compute(&app, until_ms).await?;
         (request.until, later) = (Some(until), kept);
@@ -49,8 +50,14 @@ pub async fn close(
         return preview(&app, body, request, later).await;
     }
     let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
-    let Reply::Payout { payout, is_new } = &reply else { return Err(unexpected_reply(&reply)) };
+    let Reply::Payout { payout, is_new, .. } = &reply else { return Err(unexpected_reply(&reply)) };
     Ok(closed(payout, *is_new))
+}
+
+/// Whether the request with this idempotency key has closed the payout.
+fn was_closed_by(state: &Cluster, key: Option<Digest>, payout: &Payout) -> bool {
+    let first = key.and_then(|key| state.answered_request(&key)).map(|answered| &answered.reply);
+    matches!(first, Some(Reply::Payout { payout: own, is_new: true, returned: None }) if own.number == payout.number)
 }
 
 fn closed(payout: &Payout, is_new: bool) -> ChangeResponse<PayoutAnswer> {

@@ -14,15 +14,16 @@ use rest::input::{JsonBody, ReadLevel};
 use super::{bad_field, find, read_all_rows, warnings};
 use crate::App;
 use crate::conditions::ChangeAuthor;
-use crate::operate::{propose_operation, unexpected_reply};
+use crate::operate::unexpected_reply;
 use crate::path::PathParam;
+use crate::planned::PlannedChange;
 use crate::response::{ChangeResponse, Freshness};
 
 /// Moves the points of a payout, or of one address in it, back to the earned points of their members.
 ///
 /// Use it if a transfer failed, or the payout was a mistake. A later payout pays the points, which are no new income. The
-/// rows stay, marked as `returned`, and so does the name. A row is returned only once, so repeating the request is safe, and
-/// completes a return that was interrupted.
+/// rows stay, marked as `returned`, and so does the name. All rows are returned or none, and a row only once, so repeating
+/// the request is safe.
 #[utoipa::path(post, path = "/v1/payouts/{name}/returns", operation_id = "return_payout", tag = "operator",
     params(("name" = String, Path, description = "Name of the payout")), request_body = ReturnPayoutBody,
     responses((status = 200, body = ReturnAnswer), (status = 404, description = "unknown_payout, not_in_payout")))]
@@ -32,31 +33,36 @@ pub async fn return_rows(
     PathParam(name): PathParam<String>,
     JsonBody(body): JsonBody<ReturnPayoutBody>,
 ) -> Result<ChangeResponse<ReturnAnswer>, Problem> {
+    let request = (name.clone(), body.clone());
     let ReturnPayoutBody { address, dry_run, reason } = body;
     let address =
         address.as_deref().map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
     app.require_level(FeatureLevel::SIX).await?;
-    let mut payout = find(&app, name, ReadLevel::Linearizable).await?.body;
+    let change = PlannedChange::new(&app, by, reason.clone(), dry_run, request).await?;
+    let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;
-    let (before, checked_reason) = (payout.clone(), reason.clone());
+    let before = payout.clone();
     let plan = move |state: &Cluster| -> Result<_, Rejection> {
-        state.check_reason(&checked_reason)?;
-        Ok((state.plan_return(&before.name, &rows)?, warnings::about_return(state, &before, &rows), rows))
+        state.check_reason(&reason)?;
+        let (planned, first) = (state.plan_return(&before.name, &rows)?, change.first_reply(state)?);
+        Ok((planned, warnings::about_return(state, &before, &rows), first, rows, change))
     };
-    let (returned, warnings, rows) = app.read_limited(Freshness::LOCAL, &app.capacity.lists, plan).await?.body?;
-    if !dry_run {
-        // An idempotency key stands for one command. These need none, because the kernel skips returned rows.
-        let by = ChangeAuthor { key: None, ..by };
-        for (done, part) in rows.chunks(RETURNED_ROWS).enumerate() {
-            let operation = Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() };
-            let reply = propose_operation(&app, by.clone(), reason.clone(), operation).await;
-            payout = match reply.map_err(|problem| interrupted(problem, done * RETURNED_ROWS))? {
-                Reply::Payout { payout, .. } => *payout,
-                reply => return Err(unexpected_reply(&reply)),
-            };
-        }
+    let (planned, warnings, mut reply, rows, change) =
+        app.read_limited(Freshness::LOCAL, &app.capacity.lists, plan).await?.body?;
+    if !dry_run && reply.is_none() {
+        let parts = rows.chunks(if change.is_whole { usize::MAX } else { RETURNED_ROWS });
+        let parts =
+            parts.map(|part| Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() }).collect();
+        reply = change.propose(&app, parts).await?;
     }
-    let (largest_rows, payout) = (ReturnAnswer::largest_of(&payout, &rows), PayoutView::of(&payout));
+    let (payout, returned) = match reply {
+        Some(Reply::Payout { payout, returned, .. }) => (*payout, returned.unwrap_or(planned)),
+        Some(reply) => return Err(unexpected_reply(&reply)),
+        None => (payout, planned),
+    };
+    // The reply counts its rows, but does not name them.
+    let own_rows = if returned.members as usize == rows.len() { rows } else { Vec::new() };
+    let (largest_rows, payout) = (ReturnAnswer::largest_of(&payout, &own_rows), PayoutView::of(&payout));
     let answer = ReturnAnswer { dry_run, returned: returned.into(), largest_rows, warnings, payout };
     Ok(ChangeResponse(StatusCode::OK, answer))
 }
@@ -77,13 +83,4 @@ async fn unreturned_rows(
     }
     rows.retain(|(position, _)| !payout.is_returned(*position as usize));
     Ok(rows)
-}
-
-/// An error after the first command must not claim that nothing was done.
-fn interrupted(problem: Problem, returned_rows: usize) -> Problem {
-    if returned_rows == 0 {
-        return problem;
-    }
-    let detail = format!("{returned_rows} rows are returned, but the next ones failed: {}", problem.detail);
-    Problem { detail, ..problem }.hint("repeat the request to return the others; no row is returned twice")
 }

@@ -24,8 +24,8 @@ impl Cluster {
         let row =
             |name: &&str| InputRow { url: format!("http://{name}.org"), id: Some((*name).into()), labels: vec![] };
         let rows: Vec<InputRow> = names.iter().map(row).collect();
-        for part in self.state.plan_sync("mirrors", prepare(&rows)).unwrap().parts() {
-            self.operate(Operation::ChangeList(part.into()));
+        for operation in self.state.sync_operations(&self.state.plan_sync("mirrors", prepare(&rows)).unwrap()) {
+            self.operate(operation);
         }
     }
 

@@ -1,0 +1,64 @@
+//! Changes whose operation a super computes from the request and the state: a sync, and the return of a payout.
+//!
+//! A repeat finds another state, and would give another operation. So it is recognised by the request itself.
+
+use api::problem::{Code, Problem};
+use kernel::{Digest, FeatureLevel, Operation, Rejection, Reply, State};
+use serde::Serialize;
+
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::propose_operation;
+
+pub struct PlannedChange {
+    by: ChangeAuthor,
+    reason: String,
+    /// Whether all supers accept the change as one command. Those of earlier releases need a large one in parts.
+    pub is_whole: bool,
+}
+
+impl PlannedChange {
+    /// `request` has the parameters of the path, and the body.
+    pub async fn new(
+        app: &App,
+        by: ChangeAuthor,
+        reason: String,
+        dry_run: bool,
+        request: impl Serialize + Send + 'static,
+    ) -> Result<Self, Problem> {
+        let is_whole = app.has_level(FeatureLevel::EIGHT).await?;
+        // A key stands for one command. Parts need none, because a repeat plans only what is left.
+        let mut by = ChangeAuthor { key: by.key.filter(|_| is_whole && !dry_run), ..by };
+        if by.key.is_some() {
+            let digest = move || serde_json::to_vec(&request).map(|json| Digest::of(&json));
+            let digest = app.capacity.lists.run(app.capacity_timeout(), digest).await?;
+            by.request = Some(digest.map_err(|_| Problem::of(Code::Internal))?);
+        }
+        Ok(Self { by, reason, is_whole })
+    }
+
+    /// The reply that this request has got before, if it is a repeat.
+    pub fn first_reply(&self, state: &State) -> Result<Option<Reply>, Rejection> {
+        self.by.key.zip(self.by.request).map_or(Ok(None), |(key, request)| state.first_reply(&key, request))
+    }
+
+    /// Proposes the operations in order, and returns the last reply.
+    pub async fn propose(&self, app: &App, parts: Vec<Operation>) -> Result<Option<Reply>, Problem> {
+        let (count, mut last) = (parts.len(), None);
+        for (done, part) in parts.into_iter().enumerate() {
+            let reply = propose_operation(app, self.by.clone(), self.reason.clone(), part).await;
+            last = Some(reply.map_err(|problem| interrupted(problem, done, count))?);
+        }
+        Ok(last)
+    }
+}
+
+/// An error after the first part must not claim that nothing was done.
+fn interrupted(problem: Problem, done: usize, count: usize) -> Problem {
+    if done == 0 {
+        return problem;
+    }
+    let detail =
+        format!("the change is applied up to part {done} of {count}; the next part failed: {}", problem.detail);
+    Problem { detail, ..problem }.hint("run the command again to apply the rest; nothing is applied twice")
+}
