@@ -247,14 +247,16 @@ impl State {
         // A simulation has other amounts than the preview.
         let simulated = (fx.mode == Mode::Simulated).then(|| PayoutRequest { digest: None, ..request.clone() });
         let (payout, rows) = match self.plan_payout(simulated.as_ref().unwrap_or(request))? {
-            PayoutPlan::Closed(payout) => return Ok(Reply::Payout { payout: Box::new(payout), is_new: false }),
+            PayoutPlan::Closed(payout) => {
+                return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned: None });
+            }
             PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
         };
         self.pay_rows((*payout).clone(), rows, fx);
         let to = payout.net_share().describe();
         decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, fx);
         fx.events.push(ClusterEvent::Payout(payout.clone()));
-        Ok(Reply::Payout { payout, is_new: true })
+        Ok(Reply::Payout { payout, is_new: true, returned: None })
     }
 
     /// Takes the points of each row that is not returned from its member, which must have them, and stores the payout.

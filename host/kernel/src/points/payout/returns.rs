@@ -125,13 +125,16 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        if rows.len() > RETURNED_ROWS {
+        // The payout's own size limits the rows, because `plan_return` accepts each position once.
+        let is_whole = self.has_level(FeatureLevel::EIGHT);
+        if !is_whole && rows.len() > RETURNED_ROWS {
             return Err(Rejection::OutOfBounds { what: "rows".into(), min: 0, max: RETURNED_ROWS as u64 });
         }
         let share = self.plan_return(name, rows)?;
         let mut payout = self.payout(name).cloned().ok_or(Rejection::Payout(PayoutError::Unknown))?;
+        let returned = if is_whole { Some(share) } else { None };
         if share.members == 0 {
-            return Ok(Reply::Payout { payout: Box::new(payout), is_new: false });
+            return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned });
         }
         let after = after.or(self.has_level(FeatureLevel::SEVEN).then_some(self.payouts.len() as u32));
         for (position, row) in rows {
@@ -144,7 +147,7 @@ impl State {
         self.payouts.insert(payout.number, payout.clone());
         fx.writes.push(RowWrite::Payout(Box::new(payout.clone())));
         decision.log_change(ChangeSubject::PayoutReturn(payout.name.clone()), String::new(), share.describe(), fx);
-        Ok(Reply::Payout { payout: Box::new(payout), is_new: true })
+        Ok(Reply::Payout { payout: Box::new(payout), is_new: true, returned })
     }
 
     fn return_row(&mut self, payout: &Payout, row: &PayoutRow, fx: &mut Effects) {
