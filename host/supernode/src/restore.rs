@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use api::problem::{Problem, ProblemView};
 use api::view::{RestoreStatus, RestoreView};
 use config::{Config, Role, Storage};
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::points::payout::Payout;
+use kernel::supers::restore::plan::SurvivingFiles;
 use kernel::{
     AuthMethod, ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Operate, Restore, RoundId, State,
     Super,
@@ -22,6 +23,8 @@ use net::files::{LOG_FILE, STATE_FILE};
 use net::keys::{KeyError, NodeKey};
 use net::{files, keys};
 use store::{Backup, Disk, StatementLimits, StoppedSuper, Store, StoreError};
+
+mod old_folders;
 
 /// Commands that are stored in one transaction.
 const COMMIT_ENTRIES: usize = 1_000;
@@ -48,8 +51,10 @@ pub struct Restored {
     /// The only super of the new group.
     pub node: NodeId,
     pub report: Option<RestoreView>,
-    /// Why files of the previous data folder were not used.
+    /// Why files of the previous data folder were not used or not moved.
     pub warnings: Vec<String>,
+    /// The new path of the old data folder that an earlier restore had left.
+    pub archived: Option<PathBuf>,
 }
 
 /// Why a restore failed.
@@ -231,7 +236,7 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
     let mut warnings = Vec::new();
-    let written = read_previous(&cluster, previous, &config.data_dir, &mut warnings).and_then(|later| {
+    let written = read_previous(&cluster, previous, &config.data_dir, &mut warnings).and_then(|surviving| {
         let (mut entries, mut writes) = (Vec::new(), Vec::new());
         let mut apply = |cluster: &mut State, command: Command| {
             index += 1;
@@ -247,17 +252,18 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
             entries.push(Entry { index: LogIndex(index), command });
             Ok::<(), RestoreError>(())
         };
+        let before = cluster.clone();
         apply(&mut cluster, Command::Restore(Box::new(restore)))?;
-        if let Some(Later { state, mut payout_rows }) = later {
-            let rows_of = |payout: &Payout| Ok(payout_rows.remove(&payout.number).unwrap_or_default());
-            cluster.recover_from(&state, rows_of, |cluster, operation| {
-                let reason = "applied again after a restore".into();
-                apply(
-                    cluster,
-                    Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms, operation, author: None }),
-                )
-            })?;
-        }
+        let rows_of = |payout: &Payout| {
+            store.all_payout_rows(payout.number).map_err(|source| RestoreError::Read { file: file.into(), source })
+        };
+        cluster.recover_from(&before, surviving, rows_of, |cluster, operation| {
+            let reason = "applied again after a restore".into();
+            apply(
+                cluster,
+                Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms, operation, author: None }),
+            )
+        })?;
         store.commit(&entries, &writes).map_err(failed)
     });
     // Close the store before its file is renamed. The data is already on disk.
@@ -274,15 +280,13 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
         }
     })?;
     server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
+    let archived = old_folders::rotate(&config.data_dir).unwrap_or_else(|error| {
+        let newest = old_folders::newest(&config.data_dir);
+        warnings.push(format!("cannot move {}: {error}; move it away before the next restore", newest.display()));
+        None
+    });
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
-    Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings })
-}
-
-/// What the previous data folder has.
-struct Later {
-    state: State,
-    /// The rows of the payouts that differ from those of the backup, by number.
-    payout_rows: BTreeMap<u32, Vec<PayoutRow>>,
+    Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings, archived })
 }
 
 /// `None` without a usable previous folder.
@@ -291,30 +295,25 @@ fn read_previous(
     previous: Previous<'_>,
     data_dir: &Path,
     warnings: &mut Vec<String>,
-) -> Result<Option<Later>, RestoreError> {
+) -> Result<Option<SurvivingFiles>, RestoreError> {
     let folder = match previous {
         Previous::None => return Ok(None),
         Previous::Folder(folder) => folder.to_owned(),
-        Previous::Beside => {
-            let old = data_dir.with_added_extension("old");
-            // If an earlier restore has left that folder, `mv data data.old` moves the newer one into it.
-            let nested = old.join(data_dir.file_name().unwrap_or_default());
-            if nested.join(STATE_FILE).exists() { nested } else { old }
-        }
+        Previous::Beside => old_folders::newest(data_dir),
     };
     let (file, log) = (folder.join(STATE_FILE), folder.join(LOG_FILE));
     let later = StoppedSuper::read(&file).map_err(|error| error.to_string()).and_then(|mut later| {
         if let Err(error) = later.apply_log(&log) {
             warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
         }
-        if !later.state.continues(backup) {
+        if !later.state.complements(backup) {
             return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
         }
         let mut payout_rows = BTreeMap::new();
-        for (number, payout) in later.state.payouts.iter().filter(|(_, it)| !backup.has_payout_with_returns(it)) {
+        for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
             payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
         }
-        Ok(Some(Later { state: later.state.clone(), payout_rows }))
+        Ok(Some(SurvivingFiles { state: later.state.clone(), payout_rows }))
     });
     later.or_else(|why| {
         if matches!(previous, Previous::Folder(_)) {

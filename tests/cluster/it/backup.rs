@@ -228,6 +228,31 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
 }
 
 #[test]
+fn the_manuals_commands_restore_backups_in_any_order_with_each_point_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, mut process) = start_super(folder.path(), "");
+    site.run_ok(&["cluster", "backup", "empty.backup"]);
+    let node = Site::of_follower(folder.path(), "follower-1", &site).start();
+    wait_until_paid_again(&site.api, "follower-1");
+    site.run_ok(&["cluster", "backup", "old.backup"]);
+    wait_until_paid_again(&site.api, "follower-1");
+    node.stop();
+    wait_for_round(&site.api, last_round(&site.api) + 3);
+    site.run_ok(&["cluster", "backup", "new.backup"]);
+    let earned = || get(&site.api, "/v1/rewards")["rewards"][0]["earned"].as_i64().unwrap();
+    let due = earned();
+    for backup in ["old.backup", "new.backup", "empty.backup", "old.backup"] {
+        process.stop();
+        let moved = std::process::Command::new("mv").args(["data", "data.old"]).current_dir(&site.folder).status();
+        assert!(moved.unwrap().success());
+        site.run_ok(&["cluster", "restore", backup]);
+        process = site.start();
+        assert_eq!(earned(), due, "{backup}");
+    }
+    assert_eq!(json(&site, &["audit"])["result"], "confirmed");
+}
+
+#[test]
 fn nodes_follow_repeated_restores_and_a_token_leads_them_to_a_new_super() {
     let folder = tempfile::tempdir().unwrap();
     let (site, mut process) = start_super(folder.path(), "");

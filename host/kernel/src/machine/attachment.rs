@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::points::payout::{Payout, PayoutRow};
+use crate::supers::restore::branches::Branch;
 use crate::supers::restore::report::Difference;
 use crate::{Effects, LogIndex, Operation, RowWrite, State};
 
@@ -23,6 +24,9 @@ pub enum Attachment {
     /// A part of the report of the last restore.
     #[n(2)]
     Differences(#[n(0)] Vec<Difference>),
+    /// The points of an earlier incarnation. From feature level 8 on.
+    #[n(3)]
+    Branch(#[n(0)] Branch),
 }
 
 impl State {

@@ -127,6 +127,7 @@
 //! - Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
 //! - A [sync](crate::members::list::apply) and the return of a payout are one command each. `apply` tests whether a config
 //!   file may add a validator.
+//! - A restore merges the balances of the backup and the surviving files. See [`branches`](crate::supers::restore::branches).
 //! - A weight can be 0, a claimed member can change its path, and a listed one loses no uptime before it is queued.
 //! - A doubt about a super's [`link`](crate::round::link) excuses pings and checks, and an answer clears strikes in any round.
 

@@ -23,6 +23,14 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct CompensationKeys(pub Vec<PaidKey>);
 
+impl CompensationKeys {
+    pub(crate) fn add(&mut self, paid: PaidKey) {
+        let surplus = (self.0.len() + 1).saturating_sub(COMPENSATION_KEYS);
+        self.0.drain(..surplus);
+        self.0.push(paid);
+    }
+}
+
 /// The key of a paid compensation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaidKey {
@@ -196,10 +204,7 @@ impl State {
         }
         self.meta.last_credit = self.has_level(FeatureLevel::SIX).then_some(fx.index);
         if let Some(key) = key {
-            let keys = &mut self.meta.compensated.0;
-            let surplus = (keys.len() + 1).saturating_sub(COMPENSATION_KEYS);
-            keys.drain(..surplus);
-            keys.push(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms });
+            self.meta.compensated.add(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms });
         }
         let has_singular = self.has_level(FeatureLevel::TWO);
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };

@@ -25,8 +25,10 @@ use crate::{
     Rejection, Reply, Restore, RoundId, RowWrite, Seat, State,
 };
 
+mod balances;
+pub mod branches;
 mod losses;
-mod plan;
+pub mod plan;
 pub mod recovery;
 pub mod report;
 
@@ -123,6 +125,7 @@ impl State {
             None
         };
         self.meta.leader = None;
+        self.meta.last_backup_ms = None;
         self.meta.membership_index = LogIndex(0);
         self.meta.removed_seats.clear();
         // An approval may have been used after the backup was made.

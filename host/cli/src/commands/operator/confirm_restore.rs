@@ -9,7 +9,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, pluralize, sentences, short, time};
 use http::Method;
-use kernel::supers::restore::report::{EXAMPLES, Subject};
+use kernel::supers::restore::report::EXAMPLES;
 
 /// What a restore can only guess without a previous data folder.
 const WITHOUT_FILES: [&str; 6] = [
@@ -86,9 +86,6 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     match report.recovered_until_ms {
         Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
         None => lines.extend(WITHOUT_FILES.map(String::from)),
-    }
-    if report.lost.iter().any(|kind| kind.kind == Subject::Points.name()) {
-        lines.push("`pingward compensate` can pay the lost points".into());
     }
     let is_cut = report.applied.iter().chain(&report.lost).any(|kind| kind.count as usize > EXAMPLES);
     if length == Length::Short && is_cut {

@@ -49,6 +49,9 @@ impl Restore {
         let previous = self.previous.as_deref().map_or(default, Previous::Folder);
         let restored = restore::restore(&config, &self.file, previous, system_time_ms()).map_err(restore_failure)?;
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+        if let Some(folder) = &restored.archived {
+            note(&format!("moved the old data folder of an earlier restore to {}", folder.display()));
+        }
         let report = &restored.report;
         write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
         if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {

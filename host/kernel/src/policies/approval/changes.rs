@@ -99,7 +99,7 @@ impl State {
                 Ok(Some(words)) if request.lines.starts_with(&words.binding) => None,
                 Ok(_) | Err(_) => Some(Void::Outdated),
             },
-            Some(Attachment::Differences(_)) | None => (self.has_level(FeatureLevel::SEVEN)
+            Some(Attachment::Differences(_) | Attachment::Branch(_)) | None => (self.has_level(FeatureLevel::SEVEN)
                 && request.summary().starts_with(CLOSE_SUMMARY))
             .then_some(Void::NoRows),
         }

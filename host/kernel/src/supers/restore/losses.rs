@@ -16,7 +16,7 @@ use crate::members::owner::OwnerData;
 use crate::members::{Hot, Member, Profile};
 use crate::points::ledger::Wallet;
 use crate::policies::decide::Slot;
-use crate::{Digest, Meta, NodeId, Points, SettingChange, State};
+use crate::{Digest, Meta, NodeId, SettingChange, State};
 
 struct Comparison<'a> {
     now: &'a State,
@@ -57,10 +57,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
     } = later;
     let mut it = Comparison { now, later, lost: Vec::new() };
     it.compare_meta(meta);
-    members.iter().for_each(|(node, member)| it.compare_member(node, member));
-    for node in now.members.keys().filter(|node| !members.contains_key(node)) {
-        it.lose(Subject::Removals, node, "");
-    }
+    members.iter().for_each(|(node, member)| it.compare_member(&now.latest_key(node), member));
     let keys: BTreeSet<&NodeId> = wallets.keys().chain(now.wallets.keys()).collect();
     keys.into_iter().for_each(|key| it.compare_wallet(key, wallets.get(key).cloned().unwrap_or_default()));
     for (slot, state) in Slot::ALL.into_iter().zip(slots) {
@@ -80,9 +77,6 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
         let subject = if now.same_payout(payout).is_some() { Subject::Returns } else { Subject::Payouts };
         it.lose(subject, &payout.name, payout.paid.describe());
     }
-    for payout in now.payouts.values().filter(|payout| later.same_payout(payout).is_none()) {
-        it.lose(Subject::Payouts, &payout.name, "the later state lacked it, so its points may be listed as lost");
-    }
     it.carry_over_unconfirmed();
     it.lost.sort_by_key(|difference| difference.subject);
     it.lost
@@ -98,15 +92,15 @@ impl Comparison<'_> {
         self.lost.push(Difference::lost(subject, name, detail));
     }
 
-    /// Nobody has acted on the losses of a restore that is not confirmed, and the later state no longer shows them.
+    /// The losses of a restore that is not confirmed may still be open, and the later state no longer shows them.
     fn carry_over_unconfirmed(&mut self) {
         if self.later.unconfirmed_restore().is_none() {
             return;
         }
         let known: BTreeSet<_> = self.lost.iter().map(|it| (it.subject, it.name.clone())).collect();
-        // Points are lost in addition to those of this restore.
+        // Below feature level 8, points were listed too. An operator may have paid them since.
         let is_new =
-            |it: &&Difference| it.subject == Subject::Points || !known.contains(&(it.subject, it.name.clone()));
+            |it: &&Difference| it.subject != Subject::Points && !known.contains(&(it.subject, it.name.clone()));
         self.lost.extend(self.later.restore_differences().filter(|it| !it.is_applied).filter(is_new).cloned());
         let this = Difference::lost(Subject::Restores, &self.later.meta.cluster, "");
         if self.now.restore_differences().all(|known| *known != this) {
@@ -138,6 +132,7 @@ impl Comparison<'_> {
             time: _,
             level: _,
             restored: _,
+            last_backup_ms: _,
             removed_seats: _,
             membership_index: _,
             forgeries: _,
@@ -176,9 +171,11 @@ impl Comparison<'_> {
         for holder in seats.iter().map(|row| &row.holder).filter(|holder| Some(holder.node) != now.only_super()) {
             self.lose(Subject::Supers, holder.display_name(), format!("{}@{}", holder.node, holder.address));
         }
-        for paid in compensated.0.iter().filter(|paid| !now.meta.compensated.0.contains(paid)) {
-            let detail = "do not repeat it: what payouts and claims have left of it is among the lost points";
-            self.lose(Subject::Compensations, format!("after round {}", paid.round), detail);
+        for paid in &compensated.0 {
+            if let Some(other) = now.meta.compensated.0.iter().find(|own| own.key == paid.key && *own != paid) {
+                let detail = format!("the same lines were also paid at {}, and both count", format_utc(other.now_ms));
+                self.lose(Subject::Conflicts, format!("the compensation of {}", format_utc(paid.now_ms)), detail);
+            }
         }
         for permit in permits.iter().flatten().filter(|permit| !permit.is_spent) {
             let detail = format!("for a {}, until {}", permit.role, format_utc(permit.expires_ms));
@@ -205,9 +202,7 @@ impl Comparison<'_> {
     }
 
     fn compare_member(&mut self, node: &NodeId, then: &Member) {
-        let now = self.now.members.get(node);
-        self.compare_hot(node, now, &then.hot);
-        let Some(now) = now else {
+        let Some(now) = self.now.members.get(node) else {
             let Some(row) = then.list_row() else { return self.lose(Subject::Joins, node, then.profile.name.clone()) };
             let owner = then.owner_key().map(|key| format!(", and verify its owner {key}")).unwrap_or_default();
             return self.lose(Subject::Lists, node, format!("sync the list of {} again{owner}", row.endpoint));
@@ -251,16 +246,17 @@ impl Comparison<'_> {
         if *labels != now.profile.labels {
             self.lose(Subject::Labels, node, labels.clone().unwrap_or_default().to_string());
         }
+        self.compare_hot(node, now, &then.hot);
         self.compare_service(node, now, service.as_deref().cloned().unwrap_or_default());
         self.compare_requests(node, now, owner.as_deref().cloned().unwrap_or_default());
     }
 
-    fn compare_hot(&mut self, node: &NodeId, now: Option<&Member>, then: &Hot) {
+    fn compare_hot(&mut self, node: &NodeId, now: &Member, then: &Hot) {
         let Hot {
-            earned,
             standing,
             until,
-            // These are totals of what has left `earned`.
+            // The balances are merged, and the other two are totals of what has left `earned`.
+            earned: _,
             claimed: _,
             penalties: _,
             // The policy judges again, from the rounds that follow.
@@ -289,11 +285,6 @@ impl Comparison<'_> {
             passed_by: _,
             away: _,
         } = then;
-        let points = earned.minus(now.map_or(Points::ZERO, |member| member.hot.earned));
-        if points > Points::ZERO {
-            self.lost.push(Difference::lost(Subject::Points, node, "").with_points(points));
-        }
-        let Some(now) = now else { return };
         let was_excluded = standing.is_excluded() && (until.0 == 0 || *until > self.later.meta.settled);
         let is_excluded =
             now.hot.standing.is_excluded() && (now.hot.until.0 == 0 || now.hot.until > self.now.meta.settled);
@@ -370,17 +361,15 @@ impl Comparison<'_> {
 
     fn compare_wallet(&mut self, key: &NodeId, then: Wallet) {
         let Wallet {
-            balance,
             status,
             retired_ms,
             former,
+            // The balances are merged.
+            balance: _,
             // A signed transfer is not valid in the new incarnation.
             transfer: _,
             empty_since_ms: _,
         } = then;
-        if balance != self.now.wallet_balance(key) {
-            self.lost.push(Difference::lost(Subject::Wallets, key, "its balance").with_points(balance));
-        }
         if retired_ms.is_some() && !self.now.is_retired(key) {
             self.lose(Subject::Retirements, key, "");
         }

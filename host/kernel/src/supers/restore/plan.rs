@@ -3,25 +3,30 @@
 //! The steps come in phases, and each phase compares with the state that the earlier ones have left. Whatever still differs
 //! at the end is [listed as lost](super::losses).
 //!
-//! Invariants, if every payout could be applied: the payouts and the wallets are those of the later state, and no member has more
-//! earned points than it had there. So no point is paid or claimed a second time.
+//! After a [fork](super::branches), the later state lacks a part of the backup. Nothing then shows which of two decisions is the
+//! newer one. So the backup's decisions stay, and the later state only adds members, protections, payouts and points.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use super::balances;
+use super::branches::{self, BRANCH_ROWS, Branch, Totals};
 use super::recovery::{ClaimAgain, Recovery};
-use super::report::RestoreReport;
-use crate::base::limits::{LIST_CHANGE_ROWS, RETURNED_ROWS};
+use super::report::{Difference, Subject};
+use crate::base::limits::{LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
 use crate::members::Member;
 use crate::members::list::rows::ListRow;
 use crate::members::list::sync::ListChange;
 use crate::members::owner::Retirement;
 use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
+use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::{Join, NodeId, Operation, Points, SettingChange, State};
+use crate::{Join, NodeId, Operation, Points, SettingChange, Settings, State};
 
 /// The settings that are applied again. They keep data private, which cannot wait for an admin.
 const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
@@ -31,78 +36,105 @@ const LOSSES_STEP: usize = 1_000;
 /// Compares the restored state with the later one.
 type Phase = fn(&State, &State) -> Vec<Recovery>;
 
-impl State {
-    /// Whether this state is that of `backup`, or came after it.
-    pub fn continues(&self, backup: &Self) -> bool {
-        if self.meta.cluster == backup.meta.cluster {
-            return self.meta.applied >= backup.meta.applied;
-        }
-        let is_descendant = self.ancestors().contains(&backup.meta.cluster.genesis);
-        // Both may come from restores of the same cluster, and this one from the later restore.
-        let is_later_branch = self.meta.stamp_ms > backup.meta.stamp_ms
-            && self.ancestors().iter().any(|genesis| backup.ancestors().contains(genesis));
-        // A first attempt may have restored an older backup, whose decisions would replace newer ones.
-        let is_older = |it: &RestoreReport| it.recovered_until_ms.unwrap_or(it.backup_ms) < backup.meta.stamp_ms;
-        (is_descendant || is_later_branch) && !self.unconfirmed_restore().is_some_and(is_older)
-    }
+/// What has survived in the data folder of a super.
+pub struct SurvivingFiles {
+    /// A state that [complements](State::complements) the backup.
+    pub state: State,
+    /// The rows of its payouts that the backup lacks, by number.
+    pub payout_rows: BTreeMap<u32, Vec<PayoutRow>>,
+}
 
-    /// Recovers this state, which a restore has just made, from `later`. That [continues](State::continues) the backup.
+impl State {
+    /// Completes this state, which a restore has just made from `backup`.
     ///
-    /// `rows_of` reads the rows of a payout of `later`, and `apply` must apply an operation to this state.
+    /// `rows_of` reads the rows of a payout of the backup, and `apply` must apply an operation to this state.
     pub fn recover_from<E>(
         &mut self,
-        later: &Self,
+        backup: &Self,
+        files: Option<SurvivingFiles>,
         mut rows_of: impl FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
         mut apply: impl FnMut(&mut Self, Operation) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut run = |state: &mut Self, steps: Vec<Recovery>| {
             steps.into_iter().try_for_each(|step| apply(state, Operation::Recover(Box::new(step))))
         };
-        let before_payouts: [Phase; 5] = [changed_keys, changed_lists, new_members, changed_owners, changed_rules];
-        let after_payouts: [Phase; 6] = [claims, changed_members, removals, deductions, changed_wallets, losses];
-        run(self, Vec::from([Recovery::Begin(later.meta.stamp_ms, Vec::new())]))?;
+        let mut paid = Totals::default();
+        for payout in backup.payouts.values() {
+            paid.add_all(&paid_by(Some(payout), &rows_of(payout)?));
+        }
+        let backup_branches = backup.branches(paid.clone());
+        let Some(SurvivingFiles { state: later, mut payout_rows }) = files else {
+            return run(self, store_branches(backup_branches));
+        };
+        let (before_payouts, after_payouts): (&[Phase], &[Phase]) = if later.includes(backup) {
+            (
+                &[begin, changed_keys, changed_lists, new_members, changed_owners, changed_rules],
+                &[claims, compensation_keys, changed_members, removals],
+            )
+        } else {
+            (&[changed_keys, missing_rows, new_members, missing_owners, stricter_rules], &[claims, compensation_keys])
+        };
         for phase in before_payouts {
-            let steps = phase(self, later);
+            let steps = phase(self, &later);
             run(self, steps)?;
         }
-        // The next payout may have paid returned points, so they must be back before it.
+        let mut paid_later = Totals::default();
         for payout in later.payouts.values() {
-            if self.has_payout_with_returns(payout) {
-                continue;
-            }
-            let rows = rows_of(payout)?;
+            let known = backup.same_payout(payout);
+            let rows = match known {
+                Some(known) => rows_of(known)?,
+                None => payout_rows.remove(&payout.number).unwrap_or_default(),
+            };
+            paid_later.add_all(&paid_by(Some(payout), &rows));
+            paid.subtract_all(&paid_by(self.same_payout(payout), &rows));
             if self.same_payout(payout).is_none() {
-                run(self, Vec::from([Recovery::Payout(payout.clone(), rows.clone())]))?;
+                let name = if self.payout(&payout.name).is_some() { second_name(payout) } else { payout.name.clone() };
+                run(self, Vec::from([Recovery::Payout(Payout { name, ..payout.clone() }, rows.clone())]))?;
             }
-            let steps = self.missing_returns(payout, rows);
+            // The next payout may have paid returned points, so they must be back before it.
+            let steps = self.missing_returns(payout, &rows);
             run(self, steps)?;
+            paid.add_all(&paid_by(self.same_payout(payout), &rows));
         }
         for phase in after_payouts {
-            let steps = phase(self, later);
+            let steps = phase(self, &later);
             run(self, steps)?;
         }
-        Ok(())
+        let (branches, mut unpaid) = if later.shares_root_with(backup) {
+            (branches::merge(backup_branches, later.branches(paid_later)), Totals::default())
+        } else {
+            (later.branches(paid_later), balances::income_missing_from(&later, backup))
+        };
+        branches.iter().for_each(|branch| unpaid.add_all(&branch.added));
+        unpaid.subtract_all(&paid);
+        let (steps, overdrafts) = balances::plan(self, &unpaid, [&later, backup]);
+        run(self, steps)?;
+        run(self, store_branches(branches))?;
+        let lost = [describe_fork(backup, &later), overdrafts, super::losses::between(self, &later)].concat();
+        run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
 
-    /// This state's copy of a payout of another state. Its number may differ.
-    pub(super) fn same_payout(&self, payout: &Payout) -> Option<&Payout> {
-        self.payout(&payout.name).filter(|own| own.digest == payout.digest)
+    /// This state's copy of a payout of another state. Its number may differ, and either may have its second name.
+    pub fn same_payout(&self, payout: &Payout) -> Option<&Payout> {
+        let is_same =
+            |own: &&Payout| own.digest == payout.digest && second_name(own).eq_ignore_ascii_case(&second_name(payout));
+        self.payouts.values().find(is_same)
     }
 
-    /// Whether this state has a payout of another state with all its returns, so that a recovery needs none of its rows.
-    pub fn has_payout_with_returns(&self, payout: &Payout) -> bool {
+    /// Whether this state has a payout of another state with all its returns.
+    pub(super) fn has_payout_with_returns(&self, payout: &Payout) -> bool {
         let positions = 0..payout.paid.members as usize;
         self.same_payout(payout).is_some_and(|own| {
             payout.returned.is_none() || positions.into_iter().all(|at| own.is_returned(at) || !payout.is_returned(at))
         })
     }
 
-    fn missing_returns(&self, payout: &Payout, rows: Vec<PayoutRow>) -> Vec<Recovery> {
+    fn missing_returns(&self, payout: &Payout, rows: &[PayoutRow]) -> Vec<Recovery> {
         let Some(own) = self.same_payout(payout) else { return Vec::new() };
         let is_missing = |at: u32| payout.is_returned(at as usize) && !own.is_returned(at as usize);
-        let missing: Vec<_> = (0..).zip(rows).filter(|(at, _)| is_missing(*at)).collect();
-        let step =
-            |rows: &[(u32, PayoutRow)]| Recovery::Return(payout.name.clone(), rows.into(), payout.returned_after());
+        let missing: Vec<_> =
+            (0..).zip(rows).filter(|(at, _)| is_missing(*at)).map(|(at, row)| (at, row.clone())).collect();
+        let step = |rows: &[(u32, PayoutRow)]| Recovery::Return(own.name.clone(), rows.into(), payout.returned_after());
         missing.chunks(RETURNED_ROWS).map(step).collect()
     }
 
@@ -132,10 +164,54 @@ impl State {
     }
 }
 
+/// The points of the rows that are not returned; none without a payout.
+fn paid_by(payout: Option<&Payout>, rows: &[PayoutRow]) -> Totals {
+    let mut paid = Totals::default();
+    for (position, row) in rows.iter().enumerate() {
+        if payout.is_some_and(|payout| !payout.is_returned(position)) {
+            paid.add(Account::Earned(row.node), row.points);
+        }
+    }
+    paid
+}
+
+/// The name that a payout gets if the other side of a fork has closed other rows under its name.
+fn second_name(payout: &Payout) -> String {
+    let [a, b, c, ..] = payout.digest.0;
+    let suffix = format!("-{a:02x}{b:02x}{c:02x}");
+    let name = payout.name.strip_suffix(&suffix).unwrap_or(&payout.name);
+    name.chars().take(PAYOUT_NAME_CHARS - suffix.len()).chain(suffix.chars()).collect()
+}
+
+/// Beyond the limit, none is stored, so the new incarnation becomes the first branch.
+fn store_branches(branches: Vec<Branch>) -> Vec<Recovery> {
+    let rows: usize = branches.iter().map(|branch| 1 + branch.added.iter().len()).sum();
+    if rows > BRANCH_ROWS {
+        return Vec::new();
+    }
+    branches.into_iter().map(Recovery::Branch).collect()
+}
+
+fn describe_fork(backup: &State, later: &State) -> Vec<Difference> {
+    let mut details = Vec::new();
+    if !later.includes(backup) {
+        details.push("it lacks a part of the backup, so the backup's decisions stay where both differ");
+    }
+    if !later.shares_root_with(backup) {
+        details.push("an earlier restore did not store its balances, so points that it lost may still be missing");
+    }
+    details.into_iter().map(|detail| Difference::lost(Subject::Conflicts, "the previous data folder", detail)).collect()
+}
+
+fn begin(_: &State, later: &State) -> Vec<Recovery> {
+    Vec::from([Recovery::Begin(later.meta.stamp_ms, Vec::new())])
+}
+
 /// Expulsions and replacements. After them, a member has the same key in both states.
 fn changed_keys(now: &State, later: &State) -> Vec<Recovery> {
     let is_refused_later = |key: &NodeId| later.check_key(key).is_err() && later.check_key(key) != now.check_key(key);
-    let mut keys: Vec<_> = later.key_statuses().filter(|(key, _)| is_refused_later(key)).collect();
+    let mut keys: Vec<_> =
+        later.key_statuses().filter(|(key, _)| is_refused_later(key) && now.latest_key(key) == **key).collect();
     // The new key of a replacement may have been replaced or expelled afterwards.
     keys.sort_by_cached_key(|(key, _)| Reverse(later.key_chain(key).count()));
     let mut steps: Vec<_> = keys.into_iter().map(|(key, status)| Recovery::Key(*key, status.clone())).collect();
@@ -167,25 +243,41 @@ fn changed_lists(now: &State, later: &State) -> Vec<Recovery> {
             changes.rows.push(row);
         }
     }
-    let step = |list: &str, dropped: &[NodeId], rows: &[ListRow]| {
-        Recovery::List(ListChange { list: list.into(), dropped: dropped.into(), rows: rows.into() })
-    };
     let mut steps = Vec::new();
     for (list, changes) in &lists {
-        steps.extend(changes.came_and_went.chunks(LIST_CHANGE_ROWS).map(|rows| step(list, &[], rows)));
-        steps.extend(changes.dropped.chunks(LIST_CHANGE_ROWS).map(|nodes| step(list, nodes, &[])));
+        steps.extend(changes.came_and_went.chunks(LIST_CHANGE_ROWS).map(|rows| list_step(list, &[], rows)));
+        steps.extend(changes.dropped.chunks(LIST_CHANGE_ROWS).map(|nodes| list_step(list, nodes, &[])));
     }
     for (list, changes) in &lists {
-        steps.extend(changes.rows.chunks(LIST_CHANGE_ROWS).map(|rows| step(list, &[], rows)));
+        steps.extend(changes.rows.chunks(LIST_CHANGE_ROWS).map(|rows| list_step(list, &[], rows)));
     }
     steps
 }
 
+/// The listed members that only the other side of a fork has. They come as dropped rows, which keep their points.
+fn missing_rows(now: &State, later: &State) -> Vec<Recovery> {
+    let mut steps = Vec::new();
+    for (node, then) in later.members.iter().filter(|(node, _)| !now.members.contains_key(&now.latest_key(node))) {
+        if let (Some(entry), Some(row)) = (then.list_entry(), then.list_row()) {
+            steps.extend([list_step(&entry.list, &[], &[row]), list_step(&entry.list, &[*node], &[])]);
+        }
+    }
+    steps
+}
+
+fn list_step(list: &str, dropped: &[NodeId], rows: &[ListRow]) -> Recovery {
+    Recovery::List(ListChange { list: list.into(), dropped: dropped.into(), rows: rows.into() })
+}
+
 fn new_members(now: &State, later: &State) -> Vec<Recovery> {
-    let step = |(node, member): (&NodeId, &Member)| {
-        let profile = &member.profile;
+    let mut steps = Vec::new();
+    for (key, member) in later.members.iter() {
+        let (node, profile) = (now.latest_key(key), &member.profile);
+        if now.members.contains_key(&node) || member.is_listed() {
+            continue;
+        }
         let join = Join {
-            node: *node,
+            node,
             name: profile.name.clone(),
             version: profile.version,
             software: profile.software.clone(),
@@ -196,14 +288,15 @@ fn new_members(now: &State, later: &State) -> Vec<Recovery> {
             service: profile.declared_service().cloned(),
             invitation: None,
         };
-        Recovery::Member(join, member.former_keys().into())
-    };
-    later
-        .members
-        .iter()
-        .filter(|(node, member)| !now.members.contains_key(node) && !member.is_listed())
-        .map(step)
-        .collect()
+        steps.push(Recovery::Member(join, member.former_keys().into()));
+        steps.extend(retirement_of_removed(now, node));
+    }
+    steps
+}
+
+fn retirement_of_removed(state: &State, node: NodeId) -> Option<Recovery> {
+    let time_ms = state.wallets.get(&node)?.retired_ms?;
+    Some(Recovery::Retirement(node, Retirement { time_ms, reason: String::new(), paid: Points::ZERO }))
 }
 
 fn changed_owners(now: &State, later: &State) -> Vec<Recovery> {
@@ -216,21 +309,49 @@ fn changed_owners(now: &State, later: &State) -> Vec<Recovery> {
     keys.into_iter().filter_map(step).collect()
 }
 
+/// The owners and addresses of the members that have neither.
+fn missing_owners(now: &State, later: &State) -> Vec<Recovery> {
+    let mut steps = changed_owners(now, later);
+    steps.retain(|step| matches!(step, Recovery::Owner(key, ..) if now.owner_and_address(key) == Some((None, None))));
+    steps
+}
+
 fn changed_rules(now: &State, later: &State) -> Vec<Recovery> {
     let approvers = later.meta.approvers.clone().filter(|list| now.meta.approvers.as_ref() != Some(list));
     let settings = now.settings_changed_in(later).filter(|change| PRIVACY.contains(&change.key.as_str()));
     approvers.map(Recovery::Approvers).into_iter().chain(settings.map(Recovery::Setting)).collect()
 }
 
-/// The state has only the total of a member's claims, and the wallet of the last one. [`changed_wallets`] corrects the rest.
+/// A higher version of the approvers, and settings that are more private than their defaults.
+fn stricter_rules(now: &State, later: &State) -> Vec<Recovery> {
+    let defaults = Settings::default().entries();
+    let mut steps = changed_rules(now, later);
+    steps.retain(|step| {
+        if let Recovery::Setting(change) = step {
+            return !defaults.iter().any(|(key, value)| *key == change.key && *value == change.value);
+        }
+        later.next_approvers_version() > now.next_approvers_version()
+    });
+    steps
+}
+
+/// The state has only the total of a member's claims, and the wallet of the last one. The [`balances`] correct the rest.
 fn claims(now: &State, later: &State) -> Vec<Recovery> {
-    let step = |(node, member, later): (NodeId, &Member, &Member)| {
-        let points = later.claimed().minus(member.claimed());
-        let last = later.profile.claim.clone();
-        let to = last.as_ref().and_then(|last| last.request).map(|(_, to)| to).or(later.owner_key()).unwrap_or(node);
-        (points > Points::ZERO).then_some(Recovery::Claim(ClaimAgain { node, to, points, last }))
+    let step = |(node, member, then): (NodeId, &Member, &Member)| {
+        let points = then.claimed().minus(member.claimed());
+        if points <= Points::ZERO {
+            return None;
+        }
+        let to = balances::last_receiver(later, Account::Earned(node))?;
+        Some(Recovery::Claim(ClaimAgain { node, to, points, last: then.profile.claim.clone() }))
     };
     now.common_members(later).filter_map(step).collect()
+}
+
+fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
+    let known: BTreeSet<_> = now.meta.compensated.0.iter().map(|paid| paid.key).collect();
+    let missing = later.meta.compensated.0.iter().filter(|paid| !known.contains(&paid.key));
+    missing.copied().map(Recovery::CompensationKey).collect()
 }
 
 /// What owners and operators have decided about the members of both states.
@@ -273,29 +394,8 @@ fn changed_ban(node: NodeId, member: &Member, then: &Member, later: &State) -> O
 fn removals(now: &State, later: &State) -> Vec<Recovery> {
     let mut steps = Vec::new();
     for node in now.members.keys().filter(|node| !later.members.contains_key(node)) {
-        let retired_ms = later.wallets.get(node).and_then(|wallet| wallet.retired_ms);
-        if let Some(time_ms) = retired_ms.filter(|_| !now.is_retired(node)) {
-            steps.push(Recovery::Retirement(*node, Retirement { time_ms, reason: "".into(), paid: Points::ZERO }));
-        }
+        steps.extend(retirement_of_removed(later, *node).filter(|_| !now.is_retired(node)));
         steps.push(Recovery::Removal(*node));
     }
     steps
-}
-
-fn deductions(now: &State, later: &State) -> Vec<Recovery> {
-    let step = |(node, member, later): (NodeId, &Member, &Member)| {
-        (member.hot.earned > later.hot.earned)
-            .then(|| Recovery::Deduction(node, member.hot.earned.minus(later.hot.earned)))
-    };
-    now.common_members(later).filter_map(step).collect()
-}
-
-fn changed_wallets(now: &State, later: &State) -> Vec<Recovery> {
-    let keys: BTreeSet<&NodeId> = now.wallets.keys().chain(later.wallets.keys()).collect();
-    let changed = keys.into_iter().filter(|key| now.wallet_balance(key) != later.wallet_balance(key));
-    changed.map(|key| Recovery::Wallet(*key, later.wallet_balance(key))).collect()
-}
-
-fn losses(now: &State, later: &State) -> Vec<Recovery> {
-    super::losses::between(now, later).chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect()
 }

@@ -11,9 +11,11 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::branches::Branch;
 use super::report::{Difference, Finding, Subject};
 use crate::base::format::{format_utc, pluralize};
 use crate::checks::service::Endpoint;
+use crate::machine::attachment::Attachment;
 use crate::members::admission::{FormerMember, KeyStatus};
 use crate::members::labels::Labels;
 use crate::members::list::sync::ListChange;
@@ -23,6 +25,7 @@ use crate::members::owner::{OwnerChange, OwnerData, Retirement};
 use crate::members::{Absence, Hot, LastClaim};
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
+use crate::points::compensate::PaidKey;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
@@ -89,6 +92,15 @@ pub enum Recovery {
     /// All labels that operators have set.
     #[n(21)]
     Labels(#[n(0)] NodeId, #[n(1)] Option<Labels>),
+    /// A member gets earned points from the treasury.
+    #[n(22)]
+    Credit(#[n(0)] NodeId, #[n(1)] Points),
+    /// A repeat of this compensation is refused. Its points come with the balances.
+    #[n(23)]
+    CompensationKey(#[n(0)] PaidKey),
+    /// Stored for the next restore.
+    #[n(24)]
+    Branch(#[n(0)] Branch),
 }
 
 /// The claims of a member since the backup, as one.
@@ -110,7 +122,7 @@ impl Recovery {
     /// The line of the report for this step.
     fn difference(&self, now_ms: u64) -> Option<Difference> {
         Some(match self {
-            Self::Begin(..) | Self::Lost(_) => return None,
+            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) => return None,
             Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
             Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
                 Difference::applied(Subject::KeyReplacements, old, format!("by {by}"))
@@ -127,6 +139,8 @@ impl Recovery {
             Self::Member(join, _) => Difference::applied(Subject::Joins, join.node, ""),
             Self::Removal(node) => Difference::applied(Subject::Removals, node, ""),
             Self::Claim(claim) => Difference::applied(Subject::Claims, claim.node, "").with_points(claim.points),
+            Self::Credit(node, points) => Difference::applied(Subject::Points, node, "").with_points(*points),
+            Self::CompensationKey(paid) => Difference::applied(Subject::Compensations, format_utc(paid.now_ms), ""),
             Self::Deduction(node, points) => Difference::applied(Subject::Deductions, node, "").with_points(*points),
             Self::Wallet(key, points) => Difference::applied(Subject::Wallets, key, "its balance").with_points(*points),
             Self::Maintenance(node, windows) => {
@@ -211,6 +225,9 @@ impl State {
             Recovery::Member(join, former_keys) => return self.recover_member(join, former_keys, fx),
             Recovery::Removal(node) => self.forget_member(*node, fx),
             Recovery::Claim(claim) => return self.recover_claim(claim, fx),
+            Recovery::Credit(node, points) => return self.issue_again(*node, *points, "not yet paid", fx),
+            Recovery::CompensationKey(paid) => self.meta.compensated.add(*paid),
+            Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {
@@ -250,7 +267,9 @@ impl State {
 
     fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], fx: &mut Effects) -> bool {
         let (node, settled) = (join.node, self.meta.settled);
-        let is_full = self.members.len() as u64 >= self.meta.settings.known_members();
+        // The later state may have had a larger table, and the points of its members need their rows.
+        let is_full =
+            !self.has_level(FeatureLevel::EIGHT) && self.members.len() as u64 >= self.meta.settings.known_members();
         if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
             return false;
         }
@@ -274,9 +293,15 @@ impl State {
 
     /// Issues the points that a member lacks for a payout or a claim. It earned them after the backup.
     fn issue_lacking(&mut self, node: NodeId, needed: Points, purpose: &str, fx: &mut Effects) {
-        let Some(member) = self.members.get_mut(&node) else { return };
-        let lacking = needed.minus(member.hot.earned);
-        let issued = self.meta.issue(&mut member.hot, lacking);
+        if let Some(member) = self.members.get(&node) {
+            self.issue_again(node, needed.minus(member.hot.earned), purpose, fx);
+        }
+    }
+
+    fn issue_again(&mut self, node: NodeId, points: Points, purpose: &str, fx: &mut Effects) -> bool {
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        let issued = self.meta.issue(&mut member.hot, points);
+        fx.store_hot(member.profile.number);
         let line = self.ledger_line(
             LineKind::Compensation,
             Account::Treasury,
@@ -285,6 +310,7 @@ impl State {
             self.meta.stamp_ms,
         );
         fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
+        true
     }
 
     fn recover_claim(&mut self, claim: &ClaimAgain, fx: &mut Effects) -> bool {

@@ -38,7 +38,7 @@ crate::named_enum! {
         Payouts = "payouts",
         #[n(1)]
         Returns = "returns",
-        /// Earned points that a member had in the later state, and lacks.
+        /// Earned points that only the later state had. Below feature level 8, they were lost.
         #[n(13)]
         Points = "points",
         #[n(11)]
@@ -103,6 +103,9 @@ crate::named_enum! {
         /// Earlier restores that nobody confirmed.
         #[n(12)]
         Restores = "unconfirmed_restores",
+        /// What the two sides of a fork have done, and no restore can reconcile.
+        #[n(31)]
+        Conflicts = "conflicts",
     }
 }
 

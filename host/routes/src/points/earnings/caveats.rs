@@ -48,7 +48,8 @@ fn note(caveat: Caveat, names: &[&str]) -> Option<String> {
             format!("{subject} incomplete: history before {} is deleted.", format_utc(until_ms))
         }
         Caveat::Restored { from_ms, to_ms } => format!(
-            "{subject} incomplete: a backup of {} was restored at {}, and points in between are lost.",
+            "{subject} incomplete: a backup of {} was restored at {}, and the rounds in between are lost. \
+             Points that the restore recovered count as compensations at its time.",
             format_utc(from_ms),
             format_utc(to_ms)
         ),

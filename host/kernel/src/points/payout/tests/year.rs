@@ -8,10 +8,10 @@ use crate::base::envelope::{CLAIM_TYPE, RETIREMENT_TYPE};
 use crate::base::random::Random;
 use crate::members::admission::Terms;
 use crate::points::amounts::Sheet;
-use crate::supers::restore::report::Subject;
 use crate::{Compensation, Join, RowWrite, testing};
 
 mod account;
+mod restores;
 mod told;
 
 use account::{Account, Lot, Payment};
@@ -133,6 +133,16 @@ impl Year {
         assert!(self.join(at));
     }
 
+    fn compensate(&mut self, at: usize) -> bool {
+        let node = self.accounts[at].node();
+        let line = Compensation { node, points: Points(77), round: RoundId(0), reason: String::new() };
+        let is_paid = self.operate(Operation::Compensate(vec![line]));
+        if is_paid {
+            self.accounts[at].earn(self.world.now_ms, 77);
+        }
+        is_paid
+    }
+
     /// Something happens to a random node. The cluster may refuse it.
     fn act(&mut self) {
         let at = self.random.index(self.accounts.len());
@@ -168,14 +178,7 @@ impl Year {
                 }
                 ("claim", is_claimed)
             }
-            30 => {
-                let line = Compensation { node, points: Points(77), round: RoundId(0), reason: String::new() };
-                let is_paid = self.operate(Operation::Compensate(vec![line]));
-                if is_paid {
-                    self.accounts[at].earn(now_ms, 77);
-                }
-                ("compensation", is_paid)
-            }
+            30 => ("compensation", self.compensate(at)),
             31 => {
                 self.accounts[at].is_expelled = true;
                 ("expulsion", self.operate(Operation::Expel(node)))
@@ -204,7 +207,7 @@ impl Year {
                 .extend((!self.world.state.members.contains_key(&account.node())).then_some("return after a removal"));
         }
         let is_returned = return_rows(&mut self.world, &payout.name, rows).unwrap();
-        if is_returned && self.random.index(2) == 0 {
+        if is_returned && self.world.state.unconfirmed_restore().is_none() && self.random.index(2) == 0 {
             self.close(0, self.closed_ms);
             self.cases.insert("repayment");
         }
@@ -271,40 +274,6 @@ impl Year {
         self.check_earnings();
     }
 
-    /// Restores a backup, with the files of the supers. The admin then makes up for the listed losses, and so the books stay
-    /// as they are. Only the dates of the points are lost.
-    fn restore(&mut self, backup: World) {
-        let (later, genesis) = (core::mem::replace(&mut self.world, backup), self.new_key());
-        let (backup, was) = (&self.world.state, &later.state);
-        self.cases.extend((was.payouts.len() > backup.payouts.len()).then_some("paid after a backup"));
-        let is_other_branch =
-            backup.meta.cluster != was.meta.cluster && !was.ancestors().contains(&backup.meta.cluster.genesis);
-        self.cases.extend(is_other_branch.then_some("backup of another branch"));
-        self.world.restore_backup(genesis, Some(&later));
-        self.world.term.0 += 1;
-        self.world.apply(testing::start_term(self.world.term.0, node("new"), later.now_ms)).reply.unwrap();
-        let admissions = self.world.state.restore_differences().filter(|it| it.subject == Subject::Admissions);
-        for node in admissions.filter_map(|it| it.node()).collect::<Vec<_>>() {
-            assert!(self.operate(Operation::Admit { node, terms: Terms::default() }));
-        }
-        for at in 0..self.accounts.len() {
-            let node = self.accounts[at].node();
-            if let points @ 1.. = self.listed_as_lost(node) {
-                let line = Compensation { node, points: Points(points), round: RoundId(0), reason: String::new() };
-                assert!(self.operate(Operation::Compensate(vec![line])));
-                self.cases.insert("lost points");
-            }
-            let account = &mut self.accounts[at];
-            let points = account.due(u64::MAX);
-            (account.income, account.unpaid) = (Vec::new(), vec![Lot { time_ms: 0, points, rate: None }]);
-            account.claimed_lots.clear();
-            account.payments.values_mut().flat_map(|payment| &mut payment.lots).for_each(|lot| lot.time_ms = 0);
-            self.join(at);
-        }
-        assert!(self.operate(Operation::ConfirmRestore));
-        self.restored_ms = later.now_ms;
-    }
-
     /// Every point is with its member, paid, or in a wallet because its owner claimed it.
     fn check_balances(&self) {
         let state = &self.world.state;
@@ -347,11 +316,8 @@ impl Year {
             if day % 30 == 15 {
                 backups.push(self.world.clone());
             }
-            // Any backup, and sometimes another one right after it.
-            for _ in 0..if day % 70 == 0 { 1 + self.random.index(2) } else { 0 } {
-                let backup = backups[self.random.index(backups.len())].clone();
-                self.restore(backup);
-                self.settle();
+            if day % 70 == 0 {
+                self.restore_several(&mut backups);
             }
             // A month is closed about ten days late, and sometimes after the next one has ended.
             if day >= 30 * (months + 1) && self.random.index(10) == 0 {
@@ -378,5 +344,5 @@ fn in_a_year_every_point_is_paid_once_or_claimed_and_people_are_told_the_truth()
     let seed = std::env::var("PINGWARD_SEED").map_or(3, |seed| seed.parse().unwrap());
     let mut year = Year::new(seed);
     year.run();
-    assert_eq!(year.cases.len(), 26, "some cases did not occur: {:?}", year.cases);
+    assert_eq!(year.cases.len(), 29, "some cases did not occur: {:?}", year.cases);
 }

@@ -10,6 +10,7 @@ use crate::points::payout::PayoutError;
 use crate::points::payout::tests::{close, with_address};
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::tests::id;
+use crate::supers::restore::plan::SurvivingFiles;
 use crate::{Command, Digest, Genesis, Operation, Restore, Standing, StartTerm, Super, Term};
 
 const OWNER: u8 = 50;
@@ -18,38 +19,54 @@ impl World {
     /// Restores this world as a backup, and applies the decisions of `later` again.
     pub(crate) fn restore_backup(&mut self, genesis: u8, later: Option<&Self>) {
         if let Some(later) = later {
-            assert!(later.state.continues(&self.state));
+            assert!(later.state.complements(&self.state));
             self.now_ms = later.now_ms;
         }
+        let (backup, rows) = (self.state.clone(), self.stored_rows.payout_rows.clone());
         let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
         let (genesis, now_ms) = (Genesis([genesis; 16]), self.now_ms);
         self.apply(Command::Restore(Box::new(Restore { genesis, founder, now_ms, level: FeatureLevel::NEWEST })))
             .reply
             .unwrap();
-        if let Some(later) = later {
-            let rows_of = |payout: &Payout| Ok(later.stored_rows.payout_rows[&payout.number].to_vec());
-            let mut state = self.state.clone();
-            let apply = |state: &mut State, operation| self.recover(operation).map(|_| state.clone_from(&self.state));
-            state.recover_from(&later.state, rows_of, apply).unwrap();
-        }
+        let files = later.map(|later| SurvivingFiles {
+            state: later.state.clone(),
+            payout_rows: later.stored_rows.payout_rows.iter().map(|(number, rows)| (*number, rows.to_vec())).collect(),
+        });
+        let rows_of = |payout: &Payout| Ok(rows[&payout.number].to_vec());
+        let mut state = self.state.clone();
+        let apply = |state: &mut State, operation| self.recover(operation).map(|_| state.clone_from(&self.state));
+        state.recover_from(&backup, files, rows_of, apply).unwrap();
         self.check_consistency();
+    }
+
+    /// Starts the super that has restored a backup.
+    pub(crate) fn start_restored(&mut self) {
+        self.term.0 += 1;
+        self.apply(crate::testing::start_term(self.term.0, node("new"), self.now_ms)).reply.unwrap();
     }
 
     fn recover(&mut self, operation: Operation) -> Result<Reply, Rejection> {
         self.apply(crate::testing::operate(operation, "", self.now_ms)).reply
     }
 
-    fn sign_for(&mut self, payload_type: &str, signers: &[u8], member: u8, sequence: u64, field: &str) {
+    pub(in crate::supers::restore) fn sign_for(
+        &mut self,
+        payload_type: &str,
+        signers: &[u8],
+        member: u8,
+        sequence: u64,
+        field: &str,
+    ) {
         let fields = format!(r#""node":"{}","sequence":{sequence},{field}"#, id(member));
         self.submit(payload_type, signers, &fields).unwrap();
     }
 
-    fn settle_rounds(&mut self, rounds: usize) {
+    pub(in crate::supers::restore) fn settle_rounds(&mut self, rounds: usize) {
         (0..rounds).for_each(|_| drop(self.settle(&SimulatedRound::default())));
     }
 
     /// The number of differences by subject. The lost super of the earlier incarnation is left out.
-    fn findings(&self, is_applied: bool) -> Vec<(Subject, u32)> {
+    pub(in crate::supers::restore) fn findings(&self, is_applied: bool) -> Vec<(Subject, u32)> {
         let mut counts = BTreeMap::new();
         for difference in self.state.restore_differences().filter(|it| it.is_applied == is_applied) {
             *counts.entry(difference.subject).or_default() += 1;
@@ -107,12 +124,13 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     assert!(state.is_closed() && state.hides_payout_addresses() && state.next_approvers_version() == 4);
     let member = &state.members[&id(5)];
     assert_eq!((member.owner_key(), member.payout_address().unwrap().as_str()), (Some(id(OWNER)), "bank 2"));
-    assert_eq!((member.hot.earned, member.paid_out()), (Points(0), later.state.members[&id(5)].paid_out()));
+    let then = &later.state.members[&id(5)];
+    assert_eq!((member.hot.earned, member.paid_out()), (then.hot.earned, then.paid_out()));
     assert_eq!((rows.len(), state.paid_points()), (2, march.paid.points));
     let joined_later = &state.members[&id(3)];
     assert_eq!(joined_later.payout_address().unwrap().as_str(), "bank 3");
     assert_eq!(joined_later.paid_out(), later.state.members[&id(3)].paid_out());
-    assert_eq!(world.findings(false), [(Subject::Points, 3), (Subject::Settings, 1)]);
+    assert_eq!(world.findings(false), [(Subject::Settings, 1)]);
     assert_eq!(close(&mut world, "march").1, rows);
 }
 
@@ -150,26 +168,23 @@ fn decisions_about_members_are_applied_again_or_listed() {
     assert_eq!(second.ban(world.state.meta.settled).map(|ban| ban.until), Some(world.state.meta.settled.plus(40)));
     assert_eq!((second.profile.reason.as_str(), third.hot.standing), ("decided", Standing::Good));
     let applied = [(Subject::Joins, 1), (Subject::Maintenance, 1), (Subject::Endpoints, 1), (Subject::Classes, 1)];
-    assert_eq!(world.findings(true), [&applied[..], &[(Subject::Bans, 2)]].concat());
+    assert_eq!(world.findings(true)[1..], [&applied[..], &[(Subject::Bans, 2)]].concat());
     let lost = [(Subject::Admissions, 1), (Subject::Objections, 1), (Subject::Operators, 1)];
     assert!(world.findings(false).ends_with(&lost), "{:?}", world.findings(false));
 }
 
 #[test]
 fn the_list_is_whole_stays_after_the_confirmation_and_survives_a_second_attempt() {
-    let keys: Vec<u8> = (1..=8).collect();
-    let backup = World::with_keys(&keys);
+    let backup = World::with_keys(&[1]);
     let (mut first, mut second, mut later) = (backup.clone(), backup.clone(), backup);
-    later.settle_rounds(3);
-    let lost_points = |world: &World| {
-        let lines = world.state.restore_differences().filter(|it| it.subject == Subject::Points);
-        lines.map(|it| (it.node().unwrap(), it.points.unwrap().0)).collect::<BTreeMap<_, _>>()
-    };
+    for key in 11..=18 {
+        later.operate("", Operation::Admit { node: id(key), terms: Terms::default() }).reply.unwrap();
+    }
     first.restore_backup(9, Some(&later));
-    assert_eq!(lost_points(&first), keys.iter().map(|key| (id(*key), 30)).collect());
+    assert_eq!(first.findings(false), [(Subject::Admissions, 8)]);
     second.restore_backup(10, Some(&first));
     second.operate("", Operation::ConfirmRestore).reply.unwrap();
-    assert_eq!(lost_points(&second), lost_points(&first));
+    assert_eq!(second.findings(false), [(Subject::Admissions, 8), (Subject::Restores, 1)]);
     assert!(second.state.confirmed_restore().is_some() && second.state.unconfirmed_restore().is_none());
 }
 
@@ -188,15 +203,15 @@ fn a_buyer_does_not_get_the_points_that_the_seller_has_claimed() {
 }
 
 #[test]
-fn a_restore_of_an_older_backup_does_not_continue_a_newer_one() {
+fn a_restore_of_an_older_backup_includes_a_newer_one_only_through_its_files() {
     let (older, mut newer) = (with_address(), with_address());
     newer.settle_rounds(1);
     for later in [None, Some(&newer)] {
         let mut attempt = with_address();
         attempt.now_ms = newer.now_ms + 1_000;
         attempt.restore_backup(9, later);
-        assert!(attempt.state.continues(&older.state));
-        assert_eq!(attempt.state.continues(&newer.state), later.is_some());
+        assert!(attempt.state.includes(&older.state) && !older.state.complements(&attempt.state));
+        assert_eq!(attempt.state.includes(&newer.state), later.is_some());
     }
 }
 
@@ -214,19 +229,6 @@ fn returned_points_are_paid_once() {
         let books = |state: &State| (state.members[&id(1)].hot.earned, state.paid_points(), state.meta.issued);
         assert_eq!(books(&world.state), books(&later.state));
     }
-}
-
-#[test]
-fn a_payout_whose_name_is_taken_is_reported() {
-    let (mut world, mut later) = (with_address(), with_address());
-    close(&mut world, "march");
-    later.settle_rounds(1);
-    let rows = (0..).zip(close(&mut later, "march").1).collect();
-    later.operate("", Operation::ReturnPayout { name: "march".into(), rows }).reply.unwrap();
-    assert!(!world.state.continues(&later.state));
-    world.restore_backup(9, Some(&later));
-    assert_eq!(world.findings(false), [(Subject::Payouts, 2), (Subject::Points, 2)]);
-    assert_eq!(world.state.paid_points(), Points(20));
 }
 
 #[test]

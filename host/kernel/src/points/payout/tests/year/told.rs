@@ -58,10 +58,4 @@ impl Year {
             }
         }
     }
-
-    /// The points of a node that the report of the restore lists as lost.
-    pub(super) fn listed_as_lost(&self, node: NodeId) -> i64 {
-        let lost = self.world.state.restore_differences().filter(|it| it.subject == Subject::Points);
-        lost.filter(|it| it.node() == Some(node)).filter_map(|it| Some(it.points?.0)).sum()
-    }
 }

@@ -1,0 +1,158 @@
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::base::envelope::{CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
+use crate::base::random::Random;
+use crate::points::compensate::PaidKey;
+use crate::points::payout::tests::{close, return_rows, with_address};
+use crate::scripts::world::{World, node};
+use crate::signed::tests::id;
+use crate::{
+    Command, Compensation, Digest, FeatureLevel, Genesis, Operation, Restore, RoundId, SettingChange, Settings, Super,
+};
+
+/// A running cluster whose restore is confirmed.
+fn restored(backup: &World, genesis: u8, files: Option<&World>) -> World {
+    let mut world = backup.clone();
+    world.restore_backup(genesis, files);
+    world.start_restored();
+    world.operate("", Operation::ConfirmRestore).reply.unwrap();
+    world
+}
+
+/// The two sides of a fork of [`with_address`].
+fn fork() -> (World, World) {
+    (with_address(), restored(&with_address(), 100, None))
+}
+
+fn give(world: &mut World, key: u8, points: i64) {
+    if !world.state.members.contains_key(&id(key)) {
+        world.join_key(key).unwrap();
+    }
+    let line = Compensation { node: id(key), points: Points(points), round: RoundId(0), reason: String::new() };
+    world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
+}
+
+fn earned(world: &World, key: u8) -> i64 {
+    world.state.members.get(&id(key)).map_or(0, |member| member.hot.earned.0)
+}
+
+fn spent_twice(world: &World) -> i64 {
+    let conflicts = world.state.restore_differences().filter(|it| it.subject == Subject::Conflicts);
+    conflicts.filter_map(|it| it.points).map(|points| points.0).sum()
+}
+
+#[test]
+fn any_backup_with_any_files_has_each_point_of_both_once() {
+    for seed in 0..4 {
+        let mut random = Random::new(seed);
+        // Each copy of the cluster comes with the credits that it knows, by their numbers.
+        let mut copies = vec![(World::with_keys(&[]), BTreeMap::<usize, (u8, i64)>::new())];
+        for genesis in 100..125 {
+            let (backup, mut credits) = copies[random.index(copies.len())].clone();
+            let mut files = None;
+            if random.index(4) > 0 {
+                let (other, its_credits) = &copies[random.index(copies.len())];
+                credits.extend(its_credits);
+                files = Some(other).filter(|other| other.state.complements(&backup.state));
+            }
+            let mut world = restored(&backup, genesis, files);
+            for key in 1..=4 {
+                let due: i64 = credits.values().filter(|(to, _)| *to == key).map(|(_, points)| points).sum();
+                assert_eq!(earned(&world, key), due, "seed {seed}, restore {genesis}, key {key}");
+            }
+            for _ in 0..2 {
+                let (key, points) = (1 + random.index(4) as u8, 1 + random.index(1_000) as i64);
+                give(&mut world, key, points);
+                credits.insert(copies.len(), (key, points));
+                copies.push((world.clone(), credits.clone()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_claim_a_payout_and_a_return_that_both_sides_made_count_once() {
+    let (mut backup, mut files) = fork();
+    for world in [&mut backup, &mut files] {
+        world.sign_for(CLAIM_TYPE, &[2], 2, 1, r#""amount":20"#);
+        let rows = (0..).zip(close(world, "march").1).collect();
+        return_rows(world, "march", rows).unwrap();
+        close(world, "april");
+        give(world, 1, 3);
+    }
+    let world = restored(&backup, 101, Some(&files));
+    assert_eq!([earned(&world, 1), world.state.paid_points().0], [6, 20]);
+    assert_eq!([earned(&world, 2), world.balance(2), spent_twice(&world)], [0, 20, 0]);
+}
+
+#[test]
+fn different_payouts_of_one_name_both_count_and_points_that_both_paid_are_reported() {
+    let (mut backup, mut files) = fork();
+    close(&mut backup, "march");
+    give(&mut backup, 1, 7);
+    give(&mut files, 1, 5);
+    close(&mut files, "march");
+    let world = restored(&backup, 101, Some(&files));
+    assert!(world.state.payouts[&2].name.starts_with("march-"));
+    assert_eq!([earned(&world, 1), world.state.paid_points().0, spent_twice(&world)], [0, 45, 13]);
+    for side in [&backup, &files] {
+        let again = restored(side, 102, Some(&world));
+        assert_eq!([earned(&again, 1), again.state.paid_points().0, spent_twice(&again)], [0, 45, 0]);
+    }
+}
+
+#[test]
+fn after_a_fork_the_backups_decisions_stay_and_the_files_add_members_and_protections() {
+    let (mut backup, mut files) = fork();
+    backup.sign_for(PAYOUT_ADDRESS_TYPE, &[1], 1, 2, r#""address":"bank 2""#);
+    give(&mut backup, 3, 30);
+    give(&mut files, 4, 40);
+    files.sign_for(PAYOUT_ADDRESS_TYPE, &[4], 4, 1, r#""address":"bank 4""#);
+    for (world, key, value) in
+        [(&mut backup, "cluster.admission", "invited"), (&mut files, "payouts.hide_addresses", "true")]
+    {
+        let change = SettingChange { key: key.into(), value: value.into() };
+        world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
+    }
+    let world = restored(&backup, 101, Some(&files));
+    let address = |key| world.state.members[&id(key)].payout_address().unwrap().as_str();
+    assert_eq!((address(1), address(4), earned(&world, 3), earned(&world, 4)), ("bank 2", "bank 4", 30, 40));
+    assert!(world.state.is_closed() && world.state.hides_payout_addresses());
+    assert_eq!(world.findings(false), [(Subject::Owners, 1), (Subject::Settings, 1), (Subject::Conflicts, 1)]);
+    assert_eq!(world.state.confirmed_restore().unwrap().recovered_until_ms, None);
+}
+
+#[test]
+fn a_recovered_compensation_cannot_be_repeated_and_one_that_both_sides_paid_is_reported() {
+    let (mut backup, mut files) = fork();
+    let paid = |key: &[u8], now_ms| PaidKey { key: Digest::of(key), round: RoundId(1), now_ms };
+    backup.state.meta.compensated.add(paid(b"both", 1));
+    files.state.meta.compensated.0.extend([paid(b"both", 2), paid(b"later", 3)]);
+    let world = restored(&backup, 101, Some(&files));
+    assert_eq!(world.state.meta.compensated.0, [paid(b"both", 1), paid(b"later", 3)]);
+    assert_eq!(world.findings(false), [(Subject::Conflicts, 1)]);
+}
+
+#[test]
+fn points_that_a_restore_at_level_7_lost_come_back_with_the_newer_backup_once() {
+    let mut newer = World::at_level(FeatureLevel::SEVEN, Settings::default(), &[]);
+    give(&mut newer, 1, 10);
+    let older = newer.clone();
+    newer.settle_rounds(2);
+    give(&mut newer, 1, 100);
+    give(&mut newer, 2, 20);
+    assert_eq!(earned(&restored(&older, 99, Some(&newer)), 1), 110);
+    for compensated in [1, 100] {
+        let mut files = older.clone();
+        let founder = Super { node: node("new"), name: "new".into(), address: "b:1".into() };
+        let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: newer.now_ms, level: FeatureLevel::SEVEN };
+        files.now_ms = newer.now_ms;
+        files.apply(Command::Restore(Box::new(restore))).reply.unwrap();
+        give(&mut files, 1, compensated);
+        for (genesis, backup) in (100..).zip([&newer, &older, &newer]) {
+            files = restored(backup, genesis, Some(&files));
+            assert_eq!([earned(&files, 1), earned(&files, 2)], [110, 20], "restore {genesis}");
+        }
+    }
+}

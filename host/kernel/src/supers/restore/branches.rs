@@ -1,0 +1,130 @@
+//! Which part of a cluster's past a state knows.
+//!
+//! A restore without the latest files forks the cluster, and each side then has points that the other lacks. Two balances do not
+//! show how many points they share. So each restore stores what every earlier incarnation has added to each account.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::machine::attachment::Attachment;
+use crate::points::ledger::Account;
+use crate::{Genesis, LogIndex, Points, State};
+
+/// The most rows that the branches of a state have together: 25 restores of 10,000 accounts.
+pub(super) const BRANCH_ROWS: usize = 250_000;
+
+/// Points by account. A member's total includes its paid points, so a payout or a return changes no total.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct Totals(#[n(0)] BTreeMap<Account, Points>);
+
+impl Totals {
+    pub(super) fn get(&self, account: Account) -> Points {
+        self.0.get(&account).copied().unwrap_or_default()
+    }
+
+    /// The accounts whose total is not zero.
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (Account, Points)> {
+        self.0.iter().map(|(account, points)| (*account, *points))
+    }
+
+    pub(super) fn add(&mut self, account: Account, points: Points) {
+        let sum = self.get(account).plus(points);
+        if sum == Points::ZERO {
+            self.0.remove(&account);
+        } else {
+            self.0.insert(account, sum);
+        }
+    }
+
+    pub(super) fn subtract(&mut self, account: Account, points: Points) {
+        self.add(account, Points::ZERO.minus(points));
+    }
+
+    pub(super) fn add_all(&mut self, other: &Self) {
+        other.iter().for_each(|(account, points)| self.add(account, points));
+    }
+
+    pub(super) fn subtract_all(&mut self, other: &Self) {
+        other.iter().for_each(|(account, points)| self.subtract(account, points));
+    }
+}
+
+/// What one incarnation has added to the totals, up to a log index. The first branch of a state also has all that came before it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Branch {
+    #[n(0)]
+    pub genesis: Genesis,
+    #[n(1)]
+    pub until: LogIndex,
+    #[n(2)]
+    pub added: Totals,
+}
+
+/// Each incarnation once, as far as either list knows it. Both lists must begin with the same incarnation.
+pub(super) fn merge(mut branches: Vec<Branch>, others: Vec<Branch>) -> Vec<Branch> {
+    for other in others {
+        match branches.iter_mut().find(|branch| branch.genesis == other.genesis) {
+            Some(branch) if branch.until <= other.until => *branch = other,
+            Some(_) => {}
+            None => branches.push(other),
+        }
+    }
+    branches
+}
+
+impl State {
+    fn stored_branches(&self) -> impl Iterator<Item = &Branch> {
+        let rows = self.attachments.values();
+        rows.filter_map(|row| if let Attachment::Branch(branch) = &**row { Some(branch) } else { None })
+    }
+
+    /// The stored branches, and then that of this incarnation. `paid` has the points of this state's payouts.
+    pub(super) fn branches(&self, paid: Totals) -> Vec<Branch> {
+        let mut added = paid;
+        self.members.iter().for_each(|(node, member)| added.add(Account::Earned(*node), member.hot.earned));
+        self.wallets.iter().for_each(|(key, wallet)| added.add(Account::Wallet(*key), wallet.balance));
+        self.stored_branches().for_each(|branch| added.subtract_all(&branch.added));
+        let own = Branch { genesis: self.meta.cluster.genesis, until: self.meta.applied, added };
+        self.stored_branches().cloned().chain([own]).collect()
+    }
+
+    /// Whether the branches of both states begin with the same incarnation. They do not if a restore between them stored no
+    /// branches: one below feature level 8, or one beyond [`BRANCH_ROWS`].
+    pub(super) fn shares_root_with(&self, other: &Self) -> bool {
+        let root = |state: &Self| state.stored_branches().next().map_or(state.meta.cluster.genesis, |it| it.genesis);
+        root(self) == root(other)
+    }
+
+    /// Whether this state knows all that `other` knows. Without a common root, the times of its last restore decide.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        let (genesis, applied) = (other.meta.cluster.genesis, other.meta.applied);
+        if self.meta.cluster.genesis == genesis {
+            return self.meta.applied >= applied;
+        }
+        if self.shares_root_with(other) {
+            return self.stored_branches().any(|branch| branch.genesis == genesis && branch.until >= applied);
+        }
+        self.restored_until_ms() >= other.meta.stamp_ms
+    }
+
+    /// The time up to which the last restore knew the cluster's past. Without a report, no gap is known.
+    pub(super) fn restored_until_ms(&self) -> u64 {
+        let report = self.unconfirmed_restore().or(self.confirmed_restore());
+        report.map_or(u64::MAX, |report| report.recovered_until_ms.unwrap_or(report.backup_ms))
+    }
+
+    /// Whether a restore of `backup` can use this state: both are of one cluster, and this one is not just a part of the backup's past.
+    pub fn complements(&self, backup: &Self) -> bool {
+        if self.shares_root_with(backup) {
+            return self.includes(backup) || !backup.includes(self);
+        }
+        let is_descendant = self.ancestors().contains(&backup.meta.cluster.genesis);
+        // Both may come from restores of the same cluster, and this one from the later restore.
+        let is_later_branch = self.meta.stamp_ms > backup.meta.stamp_ms
+            && self.ancestors().iter().any(|genesis| backup.ancestors().contains(genesis));
+        is_descendant || is_later_branch
+    }
+}
