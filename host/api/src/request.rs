@@ -378,12 +378,16 @@ pub struct AddValidator {
     pub reason: String,
 }
 
-/// A batch to retry.
+/// The batches to retry.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetryBody {
-    /// Number of the batch.
-    pub batch: u64,
+    /// Number of one batch. Give either this or `all`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<u64>,
+    /// Retry every unsealed batch. Needs feature level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all: bool,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,

@@ -156,7 +156,7 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
                 first_damage = Some(damage);
             }
             // The file is not deleted, because it may have records that no other node stores. A validator sees that
-            // the new file has no signed roots, and abstains from all existing batches.
+            // the new file has no signed roots, and abstains from all existing attempts.
             Err(StoreError::DamagedFile(damage)) if !was_damaged => {
                 was_damaged = true;
                 // Once the segments have been moved, the index only reports that they are missing.
@@ -179,6 +179,8 @@ fn open_current(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> 
 
 #[cfg(test)]
 mod tests {
+    use kernel::records::attempts::LostAttempts;
+
     use super::*;
 
     async fn open(folder: &Path, genesis: Genesis) -> Result<Records, StoreError> {
@@ -192,9 +194,9 @@ mod tests {
     #[tokio::test]
     async fn a_damaged_file_is_moved_aside_and_the_new_one_is_fresh() {
         let (dir, genesis) = (tempfile::tempdir().unwrap(), Genesis([1; 16]));
-        open(dir.path(), genesis).await.unwrap().set_abstain_to(0).unwrap();
+        open(dir.path(), genesis).await.unwrap().set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
         truncate(&dir.path().join(RECORDS_FILE));
-        assert!(open(dir.path(), genesis).await.unwrap().is_fresh().unwrap());
+        assert!(open(dir.path(), genesis).await.unwrap().lost_attempts().unwrap().is_none());
         assert_eq!(dir.path().join(DAMAGED_RECORDS_FILE).metadata().unwrap().len(), 5_000);
     }
 
@@ -210,9 +212,9 @@ mod tests {
             &|| std::fs::remove_dir_all(segments_folder(&index, genesis)),
         ];
         for lose in losses {
-            open(dir.path(), genesis).await.unwrap().set_abstain_to(0).unwrap();
+            open(dir.path(), genesis).await.unwrap().set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
             lose().unwrap();
-            assert!(open(dir.path(), genesis).await.unwrap().is_fresh().unwrap());
+            assert!(open(dir.path(), genesis).await.unwrap().lost_attempts().unwrap().is_none());
             assert!(dir.path().join(DAMAGED_SEGMENTS_FOLDER).exists());
         }
     }
@@ -233,19 +235,19 @@ mod tests {
     async fn records_of_another_incarnation_are_archived_and_restored() {
         let dir = tempfile::tempdir().unwrap();
         let (old, new) = (Genesis([1; 16]), Genesis([2; 16]));
-        open(dir.path(), old).await.unwrap().set_abstain_to(7).unwrap();
+        open(dir.path(), old).await.unwrap().set_lost_attempts(&LostAttempts::up_to(7)).unwrap();
         let records = open(dir.path(), new).await.unwrap();
-        assert!(records.is_fresh().unwrap());
+        assert!(records.lost_attempts().unwrap().is_none());
         let archive = Archive::new(Some(dir.path()));
         assert_eq!(archive.incarnations(), [old]);
-        assert_eq!(archive.records_of(old).unwrap().unwrap().abstain_to().unwrap(), 7);
+        assert_eq!(archive.records_of(old).unwrap().unwrap().lost_attempts().unwrap(), Some(LostAttempts::up_to(7)));
         assert!(archive.records_of(new).unwrap().is_none() && archive.find(&Digest([1; 32])).unwrap().is_none());
         drop((records, archive));
-        assert_eq!(open(dir.path(), old).await.unwrap().abstain_to().unwrap(), 7);
+        assert_eq!(open(dir.path(), old).await.unwrap().lost_attempts().unwrap(), Some(LostAttempts::up_to(7)));
         assert_eq!(Archive::new(Some(dir.path())).incarnations(), [new]);
         // As after a crash between the two renames.
         std::fs::rename(dir.path().join(RECORDS_FILE), dir.path().join(file_name(old))).unwrap();
-        assert_eq!(open(dir.path(), old).await.unwrap().abstain_to().unwrap(), 7);
+        assert_eq!(open(dir.path(), old).await.unwrap().lost_attempts().unwrap(), Some(LostAttempts::up_to(7)));
     }
 
     #[test]

@@ -37,6 +37,7 @@ use std::sync::Arc;
 pub(crate) use change::Change;
 #[cfg(test)]
 pub(crate) use index::digest_prefix;
+use kernel::records::attempts::LostAttempts;
 use kernel::{Genesis, LogIndex};
 pub use lookup::{RecordTotals, SequencePosition};
 pub(crate) use open_files::OpenFiles;
@@ -162,30 +163,21 @@ impl Records {
         result
     }
 
-    /// Whether the file is new, and [`Records::set_abstain_to`] was not called yet. A validator that lost its file does
-    /// not know what it has signed, so it must call that method before it signs. Until then, the result stays `true`,
-    /// even after a restart.
-    pub fn is_fresh(&self) -> Result<bool, StoreError> {
-        Ok(self.abstain_row()?.is_none())
-    }
-
-    /// The last batch that this validator must not sign: it abstains from all batches up to and including this one. 0
-    /// if it may sign all batches.
-    pub fn abstain_to(&self) -> Result<u64, StoreError> {
-        Ok(self.abstain_row()?.unwrap_or(0))
-    }
-
-    /// Makes this validator abstain from all batches up to and including `batch`, because it may have signed them and
-    /// lost the rows about them. A lower number than the stored one changes nothing.
-    pub fn set_abstain_to(&self, batch: u64) -> Result<(), StoreError> {
-        self.change(|change| {
-            let batch = change.view.value::<u64>(rows::ABSTAIN)?.unwrap_or(0).max(batch);
-            change.put(rows::ABSTAIN, &batch)
+    /// The attempts from which this validator abstains. `None` until they are set, even after a restart: a validator
+    /// with a new file does not know what it has signed.
+    pub fn lost_attempts(&self) -> Result<Option<LostAttempts>, StoreError> {
+        self.read(|view| {
+            let Some(last_batch) = view.value(rows::ABSTAIN)? else { return Ok(None) };
+            Ok(Some(LostAttempts { last_batch, open: view.value(rows::LOST_ATTEMPTS)?.unwrap_or(None) }))
         })
     }
 
-    fn abstain_row(&self) -> Result<Option<u64>, StoreError> {
-        self.read(|view| view.value(rows::ABSTAIN))
+    /// Stores the attempts from which this validator abstains.
+    pub fn set_lost_attempts(&self, lost: &LostAttempts) -> Result<(), StoreError> {
+        self.change(|change| {
+            change.put(rows::ABSTAIN, &lost.last_batch)?;
+            change.put(rows::LOST_ATTEMPTS, &lost.open)
+        })
     }
 
     /// Log index of the last seal before the first gap. Every batch up to this seal is stored, was pruned or was

@@ -158,6 +158,7 @@ impl Alerts {
                 quorum: state.quorum(),
                 time: TimeHealth::of(&state.meta),
                 is_restore_unconfirmed: state.unconfirmed_restore().is_some(),
+                level: state.meta.level,
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
                 suspect_rounds: decisions::suspect_rounds(state),

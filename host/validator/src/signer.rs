@@ -16,6 +16,7 @@ use std::time::Duration;
 pub use error::{Abstention, AttestError, GatherError, PendingReason, PrepareError, SignatureError};
 use futures_util::future::BoxFuture;
 use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::records::attempts::LostAttempts;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
 use kernel::records::witness::Witness;
@@ -109,14 +110,21 @@ struct SignerState {
     collector_timeout: Duration,
     limits: LimitSettings,
     evaluations: BTreeMap<u64, BatchEvaluation>,
-    /// The validator does not sign batches up to this one.
-    abstains_to: u64,
+    /// Set at each welcome, before that super sends a batch.
+    lost: LostAttempts,
     /// Log index of the newest seal that a leader has sent.
     newest_seal: Option<LogIndex>,
     /// The attestations whose signatures this validator has made or verified, to detect equivocation.
     witness: Witness,
     /// Evidence of equivocation against members of the set, until they are removed.
     equivocations: BTreeMap<NodeId, Evidence>,
+}
+
+impl SignerState {
+    /// The evaluation of this or a later attempt. A collector's request can arrive before the leader's new attempt.
+    fn evaluation(&self, batch: u64, attempt: u32) -> Option<&BatchEvaluation> {
+        self.evaluations.get(&batch).filter(|evaluation| evaluation.batch.attempt >= attempt)
+    }
 }
 
 /// A batch that was received, with its evaluation.
@@ -220,15 +228,18 @@ impl Signer {
         }
     }
 
-    /// Stops the validator from signing batches up to and including `batch`. It may have signed them before it lost its
-    /// signature table.
-    pub fn abstain_to(&self, batch: u64) {
-        self.lock().abstains_to = batch;
+    /// Sets the attempts that the validator must not sign.
+    pub fn abstain_from(&self, lost: LostAttempts) {
+        self.lock().lost = lost;
     }
 
     /// Applies the signing setup that a leader sent. Drops the compiled policies that are not part of it.
     pub fn apply_setup(&self, setup: SigningSetup) {
         let mut state = self.lock();
+        // A deposed leader may still send its set, and the new leader sends the current one only once.
+        if setup.validators.version < state.validators.version {
+            return;
+        }
         state.quorum = setup.quorum as usize;
         state.collector_timeout = Duration::from_millis(setup.collect_timeout_ms);
         state.limits = setup.limits;

@@ -80,7 +80,6 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
         options.faults,
         feed.clone(),
     );
-    signer.abstain_to(store.abstain_to()?);
     base.tasks.spawn_dependency("persisting batches", infallible(persisting));
 
     let view = watch::Sender::new(ValidatorView::default());

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
+use kernel::records::attempts::LostAttempts;
 use kernel::{ClusterId, FeatureLevel, NodeId, Signature};
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
@@ -193,7 +194,7 @@ pub struct SuperStreams {
     pub missing_records: Arc<Notify>,
     /// The validator's status.
     pub view: watch::Sender<ValidatorView>,
-    /// Allows one handshake at a time, because the first welcome decides which batches a validator with a new signature
+    /// Allows one handshake at a time, because the first welcome decides which attempts a validator with a new signature
     /// table must not sign.
     pub handshake_lock: Arc<tokio::sync::Mutex<()>>,
 }
@@ -277,11 +278,11 @@ impl SuperStreams {
         let complete_to = self.signer.feed().complete_to();
         let report_stored = || send(FromValidator::StoredUpTo(*complete_to.borrow()));
         let mut handshake = Some(self.handshake_lock.lock().await);
-        let lacks_signed_roots = self.store.is_fresh()?;
+        let known_lost = self.store.lost_attempts()?;
         let stored_up_to = self.store.complete_to()?;
         send(FromValidator::Hello(ValidatorHello {
             cluster: self.cluster.to_string(),
-            lacks_signed_roots,
+            lost: known_lost.clone(),
             stored_up_to,
             name: self.name.clone(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
@@ -316,11 +317,11 @@ impl SuperStreams {
                 }
             };
             match records::read_super_message(next).map_err(CallError::Malformed)? {
-                ToValidator::Welcome { cluster, was_connected, last_batch } => {
+                ToValidator::Welcome { cluster, lost } => {
                     if cluster != self.cluster.to_string() {
                         return Err(StreamError::OtherCluster { theirs: cluster, ours: self.cluster.clone() });
                     }
-                    self.handle_welcome(was_connected, last_batch).await?;
+                    self.handle_welcome(known_lost.as_ref(), lost).await?;
                     is_accepted = true;
                     drop(handshake.take());
                     tracing::info!(%address, "connected to a super");
@@ -402,29 +403,21 @@ impl SuperStreams {
         if is_accepted { Ok(()) } else { Err(StreamError::NoWelcome) }
     }
 
-    /// Handles a welcome. If the validator was connected before but its signature table is new, it has lost the old
-    /// one. It must then not sign the existing batches, because it may have signed another root for them.
-    async fn handle_welcome(&self, was_connected: bool, last_batch: u64) -> Result<(), StreamError> {
-        let store = Arc::clone(&self.store);
-        let abstain_to = tokio::task::spawn_blocking(move || -> Result<u64, StoreError> {
-            if store.is_fresh()? {
-                store.set_abstain_to(if was_connected { last_batch } else { 0 })?;
+    /// Stores the attempts from which this validator abstains. `reported`: those in its hello.
+    async fn handle_welcome(&self, reported: Option<&LostAttempts>, welcome: LostAttempts) -> Result<(), StreamError> {
+        let lost = LostAttempts::after_welcome(reported, welcome);
+        if reported != Some(&lost) {
+            let (store, row) = (Arc::clone(&self.store), lost.clone());
+            let stored = tokio::task::spawn_blocking(move || store.set_lost_attempts(&row));
+            stored.await.map_err(|_| StreamError::StorePanicked)??;
+            if lost.last_batch > 0 {
+                tracing::info!(
+                    batch = lost.last_batch,
+                    "this validator has lost its signature table; not signing the existing attempts up to this batch"
+                );
             }
-            store.abstain_to()
-        });
-        match abstain_to.await {
-            Ok(Ok(batch)) => {
-                if batch > 0 && was_connected {
-                    tracing::info!(
-                        batch,
-                        "this validator has lost its signature table; not signing batches up to this one"
-                    );
-                }
-                self.signer.abstain_to(batch);
-                Ok(())
-            }
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(StreamError::StorePanicked),
         }
+        self.signer.abstain_from(lost);
+        Ok(())
     }
 }

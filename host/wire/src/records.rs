@@ -3,18 +3,19 @@
 //! Invariant: a value that this module returns is well-formed and within its limits. The receiver must still verify its
 //! digests and signatures.
 
-use std::collections::BTreeSet;
+mod signing;
 
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
-use kernel::policies::decide::LimitSettings;
 use kernel::records::certificate::{Attestation, Proof};
-use kernel::records::order::{Batch, BatchContents, OrderResult};
+use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, Record};
-use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::{Proofs, SealedBatch};
-use kernel::records::validators::{Evidence, Validators};
-use kernel::{Digest, FeatureLevel, LogIndex, NodeId, Signature};
+use kernel::{Digest, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
+pub use signing::{
+    FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello, read_super_message,
+    read_validator_message, write_super_message, write_validator_message,
+};
 
 use crate::message::Malformed;
 use crate::pb;
@@ -50,64 +51,6 @@ pub struct ForwardedRecordsAnswer {
     pub results: Result<Vec<OrderResult>, RecordRejection>,
 }
 
-/// Why a collector got no quorum for a batch.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnsealedBatch {
-    pub batch: u64,
-    /// The attempt to seal it.
-    pub attempt: u32,
-    /// Which signatures are missing, and why.
-    pub reason: String,
-}
-
-impl UnsealedBatch {
-    /// Creates the message. Cuts a reason that is too long to be sent.
-    pub fn new(batch: u64, attempt: u32, mut reason: String) -> Self {
-        reason.truncate(reason.floor_char_boundary(TEXT_BYTES));
-        Self { batch, attempt, reason }
-    }
-}
-
-/// A message from a validator to a super.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FromValidator {
-    /// The first message, sent once.
-    Hello(ValidatorHello),
-    /// Log index up to which the validator has stored all sealed batches.
-    StoredUpTo(LogIndex),
-    /// Whether the validator can run a signing policy.
-    PolicyReadiness {
-        policy: Digest,
-        /// Why it cannot run the policy; `None` if it can.
-        error: Option<String>,
-    },
-    /// A certificate with the signatures that it collected.
-    Seal(Box<Seal>),
-    /// A keep-alive.
-    Alive,
-    /// The validator was the collector of a batch and could not seal it.
-    Unsealed(UnsealedBatch),
-    /// Evidence that another validator signed two roots for one batch (equivocation).
-    Evidence(Box<Evidence>),
-}
-
-/// The first message of a validator's stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ValidatorHello {
-    /// `id#genesis`, or only the id on the first contact.
-    pub cluster: String,
-    /// Whether the validator's file of records is new, so that it does not know which roots it has signed.
-    pub lacks_signed_roots: bool,
-    /// Log index up to which the validator has stored all sealed batches.
-    pub stored_up_to: LogIndex,
-    /// Display name.
-    pub name: String,
-    /// Its software version.
-    pub software: String,
-    /// The highest feature level that it supports. Releases before level 8 send 0.
-    pub level: FeatureLevel,
-}
-
 /// What a super, a validator or a bootstrap node says about itself. Texts have at most [`INFO_BYTES`] printable
 /// characters.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -140,57 +83,6 @@ pub fn read_node_info(from: pb::NodeInfo) -> Result<NodeInfo, Malformed> {
 pub fn write_node_info(from: &NodeInfo) -> pb::NodeInfo {
     let NodeInfo { role, name, software, version, rest } = from.clone();
     pb::NodeInfo { role, name, software, version, rest }
-}
-
-/// A message from a super to a validator.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ToValidator {
-    /// The validator is in the set.
-    Welcome {
-        /// `id#genesis`.
-        cluster: String,
-        /// Whether the validator was connected before. If its file of records is new, it may have signed roots that it
-        /// does not know.
-        was_connected: bool,
-        /// Number of the last ordered batch.
-        last_batch: u64,
-    },
-    /// The super rejects the validator and closes the stream.
-    Refused(RecordRejection),
-    /// Whether this super leads.
-    IsLeader(bool),
-    /// The set of validators, and the settings for signing.
-    SigningSetup(Box<SigningSetup>),
-    /// A signing policy that is staged or in use.
-    Policy {
-        digest: Digest,
-        component: Vec<u8>,
-        /// Its config, exactly in the form that was hashed.
-        config: String,
-    },
-    /// A batch to judge.
-    Batch(Box<Batch>, Box<BatchContents>),
-    /// Makes the validator the collector of a batch's signatures.
-    BecomeCollector { batch: u64, attempt: u32 },
-    /// A sealed batch, with its certificate and without its records.
-    Sealed(Box<Batch>),
-    /// Answers a keep-alive.
-    Alive,
-}
-
-/// The set of validators, and the settings for signing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SigningSetup {
-    /// The set.
-    pub validators: Validators,
-    /// Number of signatures that seal a batch.
-    pub quorum: u32,
-    /// Time that a collector has to gather the signatures, ms.
-    pub collect_timeout_ms: u64,
-    /// The resource limits of signing policies.
-    pub limits: LimitSettings,
-    /// The digests of the cluster's signing policies. The validator may delete all others.
-    pub policies: BTreeSet<Digest>,
 }
 
 /// A validator's request that another validator sign the same attestation.
@@ -302,121 +194,6 @@ pub fn read_forwarded_records_answer(from: pb::OrderedRecords) -> Result<Forward
         What::Refused(refused) => Err(read_rejection(refused.code, refused.detail)?),
     };
     Ok(ForwardedRecordsAnswer { call: from.call, results })
-}
-
-pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
-    use pb::from_validator::{Able, Alive, Hello, Unsealed, What};
-    let what = match from {
-        FromValidator::Hello(hello) => What::Hello(Hello {
-            cluster: hello.cluster.clone(),
-            fresh: hello.lacks_signed_roots,
-            held_to: hello.stored_up_to.0,
-            name: hello.name.clone(),
-            software: hello.software.clone(),
-            level: hello.level.0,
-        }),
-        FromValidator::StoredUpTo(at) => What::HeldTo(at.0),
-        FromValidator::PolicyReadiness { policy, error } => {
-            What::Able(Able { policy: policy.0.to_vec(), why_not: error.clone() })
-        }
-        FromValidator::Seal(seal) => What::Seal(encode(&**seal)),
-        FromValidator::Alive => What::Alive(Alive { unsealed: None }),
-        FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason }) => {
-            let unsealed = Unsealed { batch: *batch, attempt: *attempt, reason: reason.clone() };
-            What::Alive(Alive { unsealed: Some(unsealed) })
-        }
-        FromValidator::Evidence(evidence) => What::Evidence(encode(&**evidence)),
-    };
-    pb::FromValidator { what: Some(what) }
-}
-
-pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, Malformed> {
-    use pb::from_validator::What;
-    Ok(match from.what.ok_or(Malformed("an empty message"))? {
-        What::Hello(hello) => FromValidator::Hello(ValidatorHello {
-            cluster: check_name(hello.cluster)?,
-            lacks_signed_roots: hello.fresh,
-            stored_up_to: LogIndex(hello.held_to),
-            name: check_name(hello.name)?,
-            software: check_name(hello.software)?,
-            level: FeatureLevel(hello.level),
-        }),
-        What::HeldTo(at) => FromValidator::StoredUpTo(LogIndex(at)),
-        What::Able(able) => FromValidator::PolicyReadiness {
-            policy: read_digest(&able.policy)?,
-            error: able.why_not.map(check_error).transpose()?,
-        },
-        What::Seal(seal) => FromValidator::Seal(Box::new(decode(&seal, "a certificate that cannot be read")?)),
-        What::Alive(pb::from_validator::Alive { unsealed: None }) => FromValidator::Alive,
-        What::Alive(pb::from_validator::Alive { unsealed: Some(unsealed) }) => {
-            let reason = check_error(unsealed.reason)?;
-            FromValidator::Unsealed(UnsealedBatch { batch: unsealed.batch, attempt: unsealed.attempt, reason })
-        }
-        What::Evidence(bytes) => FromValidator::Evidence(Box::new(decode(&bytes, "evidence that cannot be read")?)),
-    })
-}
-
-/// Writes a super's message to a validator.
-pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
-    use pb::to_validator::{Alive, Batch, Lead, Policy, Refused, Welcome, What};
-    let what = match from {
-        ToValidator::Welcome { cluster, was_connected, last_batch } => {
-            What::Welcome(Welcome { cluster: cluster.clone(), came: *was_connected, last_batch: *last_batch })
-        }
-        ToValidator::Refused(why) => {
-            What::Refused(Refused { code: why.code.name().into(), detail: why.detail.clone() })
-        }
-        ToValidator::IsLeader(leads) => What::Leading(*leads),
-        ToValidator::SigningSetup(set) => What::Set(pb::to_validator::Set {
-            validators: encode(&set.validators),
-            quorum: set.quorum,
-            turn_ms: set.collect_timeout_ms,
-            limits: encode(&set.limits),
-            policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
-        }),
-        ToValidator::Policy { digest, component, config } => {
-            What::Policy(Policy { digest: digest.0.to_vec(), component: component.clone(), config: config.clone() })
-        }
-        ToValidator::Batch(batch, contents) => {
-            What::Batch(Batch { batch: encode(&**batch), contents: encode(&**contents) })
-        }
-        ToValidator::BecomeCollector { batch, attempt } => What::Lead(Lead { batch: *batch, attempt: *attempt }),
-        ToValidator::Sealed(batch) => What::Sealed(encode(&**batch)),
-        ToValidator::Alive => What::Alive(Alive {}),
-    };
-    pb::ToValidator { what: Some(what) }
-}
-
-pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malformed> {
-    use pb::to_validator::What;
-    Ok(match from.what.ok_or(Malformed("an empty message"))? {
-        What::Welcome(welcome) => ToValidator::Welcome {
-            cluster: check_name(welcome.cluster)?,
-            was_connected: welcome.came,
-            last_batch: welcome.last_batch,
-        },
-        What::Refused(refused) => ToValidator::Refused(read_rejection(refused.code, refused.detail)?),
-        What::Leading(leads) => ToValidator::IsLeader(leads),
-        What::Set(set) => ToValidator::SigningSetup(Box::new(SigningSetup {
-            validators: decode(&set.validators, "a set that cannot be read")?,
-            quorum: set.quorum,
-            collect_timeout_ms: set.turn_ms,
-            limits: decode(&set.limits, "limits that cannot be read")?,
-            policies: set.policies.iter().map(|bytes| read_digest(bytes)).collect::<Result<_, _>>()?,
-        })),
-        What::Policy(policy) => ToValidator::Policy {
-            digest: read_digest(&policy.digest)?,
-            component: policy.component,
-            config: policy.config,
-        },
-        What::Batch(batch) => ToValidator::Batch(
-            Box::new(decode(&batch.batch, "a batch that cannot be read")?),
-            Box::new(decode(&batch.contents, "records that cannot be read")?),
-        ),
-        What::Lead(lead) => ToValidator::BecomeCollector { batch: lead.batch, attempt: lead.attempt },
-        What::Sealed(bytes) => ToValidator::Sealed(Box::new(decode(&bytes, "a batch that cannot be read")?)),
-        What::Alive(_) => ToValidator::Alive,
-    })
 }
 
 /// Writes a request for another validator's signature.

@@ -1,4 +1,4 @@
-//! Commands for users' records: submit, get, list and watch them, and retry a batch.
+//! Commands for users' records: submit, get, list and watch them, and retry batches.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use api::events::RecordsLaggedEvent;
 use api::header::{Header, random_nonce};
 use api::kinds::LAGGED;
 use api::request::RetryBody;
-use api::view::{CertificateView, RecordView, RecordsPage, Submitted};
+use api::view::{CertificateView, Changed, RecordView, RecordsPage, Submitted};
 use clap::{Args, Subcommand, ValueEnum};
 use config::input;
 use http::Method;
@@ -16,7 +16,6 @@ use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::limits::RECORD_BODY;
 use kernel::base::plain;
 use net::keys::NodeKey;
-use serde::de::IgnoredAny;
 
 use crate::block_on;
 use crate::client::{SigningContext, decode};
@@ -361,14 +360,17 @@ fn record_line(record: &RecordView) -> String {
     )
 }
 
-/// Retry a batch that no quorum has signed, under the active signing policy
+/// Retry batches that no quorum has signed, under the active signing policy
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
-  pingward records retry 17 --reason 'the policy trapped on two validators'")]
+  pingward records retry --all --reason 'the policy trapped on two validators'")]
 pub struct Retry {
     /// The batch's number, which `pingward validators list` shows
-    #[arg(value_name = "BATCH")]
-    batch: u64,
+    #[arg(value_name = "BATCH", required_unless_present = "all")]
+    batch: Option<u64>,
+    /// Retry every batch that is not sealed
+    #[arg(long, conflicts_with = "batch")]
+    all: bool,
     /// Reason for the change log
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
@@ -378,8 +380,12 @@ pub struct Retry {
 
 impl Retry {
     async fn run(self) -> Result<(), Failure> {
-        let body = RetryBody { batch: self.batch, reason: self.reason };
+        let body = RetryBody { batch: self.batch, all: self.all, reason: self.reason };
         let answer = self.connection.operator_api()?.send(Method::POST, "/v1/records/retry", &body).await?;
-        self.connection.output.show(&answer, |_: &IgnoredAny| format!("retrying batch {}\n", self.batch))
+        self.connection.output.show(&answer, |retried: &Changed| match self.batch {
+            Some(batch) => format!("retrying batch {batch}\n"),
+            None if retried.changed == 0 => "all batches are sealed; nothing to retry\n".into(),
+            None => format!("retrying {}\n", pluralize(&retried.changed, "batch", "batches")),
+        })
     }
 }

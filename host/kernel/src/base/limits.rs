@@ -230,6 +230,8 @@ pub const RECORD_HEADER: usize = 512;
 pub const FORWARD_RECORDS: usize = 512;
 /// Most validators. A certificate can contain a signature of each of them.
 pub const VALIDATORS: usize = 64;
+/// Most batches that validators work on at a time: the maximum of `records.handed_out`.
+pub const OPEN_BATCHES: usize = 64;
 /// Latest versions of the validator set that are stored, so that earlier signatures can be verified.
 pub const VALIDATOR_SETS: usize = 256;
 /// Keys of former validators that are stored. A validator that returns may already have signed batches that are still

@@ -14,6 +14,7 @@ use crate::checks::spot::SpotChecks;
 use crate::members::owner::OwnerRequest;
 use crate::points::statement::SealStatement;
 use crate::policies::approval::Approval;
+use crate::records::attempts::RenewAttempt;
 use crate::records::order::Order;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
@@ -153,6 +154,9 @@ pub enum Command {
     /// A super has checked services outside of the rounds. From feature level 8 on.
     #[n(96)]
     SpotChecks(#[n(0)] SpotChecks),
+    /// Starts the next attempt at a batch, for a validator that has lost its disk. From feature level 8 on.
+    #[n(97)]
+    RenewAttempt(#[n(0)] RenewAttempt),
     /// An operator has stored a backup. From feature level 8 on.
     #[n(100)]
     RecordBackup(#[n(0)] RecordBackup),

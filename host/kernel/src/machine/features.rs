@@ -120,6 +120,7 @@
 //! - A policy's [`ban`](crate::settlement::ban) of a listed member has its length, and ends with a fresh start.
 //! - A batch has facts about its records' authors if the signing policy reads them, and the state counts each author's
 //!   records of the day.
+//! - The leader renews the [`attempts`](crate::records::attempts) that a validator has lost, and one operation retries all batches.
 //! - Each super reports its config file, and the state decides which edits apply.
 //! - A check's request can have a placeholder for the supers' secret.
 //! - A [`spot`](crate::checks::spot) check changes the pool between rounds.

@@ -11,7 +11,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::VersionRange;
-use crate::base::limits::REASON_BYTES;
+use crate::base::limits::{OPEN_BATCHES, REASON_BYTES};
 use crate::checks::CheckMode;
 use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::ADMISSION_NAMES;
@@ -163,7 +163,7 @@ settings! {
     42 batch_ms: "records.batch_ms", number, 0, 1_000, 5, "time that a batch waits for more records while others are in flight, ms";
     43 pending_bytes: "records.pending_bytes", number, 1_048_576, 4_294_967_296, 67_108_864, "most bytes of records that are ordered and not sealed";
     44 pending_batches: "records.pending_batches", number, 1, 65_536, 1_024, "most batches that are ordered and not sealed";
-    45 handed_out: "records.handed_out", number, 1, 64, 8, "batches that validators work on at a time";
+    45 handed_out: "records.handed_out", number, 1, OPEN_BATCHES as u64, 8, "batches that validators work on at a time";
     46 digests: "records.digests", number, 1, 100_000_000, 4_000_000, "most digests of unexpired records";
     47 certificates: "records.certificates", number, 1, 1_000_000, 10_000, "certificates that supers store, and signatures that validators store";
     48 turn_ms: "records.turn_ms", number, 50, 600_000, 2_000, "time that a validator has to collect signatures before the next one takes over, ms";

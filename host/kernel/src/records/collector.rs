@@ -1,16 +1,24 @@
 //! Selects the collector of each batch: the validator that gathers its signatures. The selection exists only in the
 //! leader's memory, not in the state. A new leader selects collectors itself, and existing signatures stay valid.
+//! The leader also decides here when a batch needs another attempt.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::{NodeId, State};
+use super::attempts::{LostAttempts, RenewAttempt};
+use super::order::Batch;
+use crate::{FeatureLevel, NodeId, State};
+
+/// The validators with a stream to this super, each with the attempts from which it abstains.
+pub type Attached<'a> = BTreeMap<NodeId, &'a LostAttempts>;
 
 /// The next step for a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectorStep {
     /// This validator becomes the collector.
     Assign { batch: u64, validator: NodeId },
+    /// The leader proposes this command. Repeated after each `turn_ms` until it is applied.
+    Renew(RenewAttempt),
     /// The batch has no quorum after `turns` collectors per validator. Reported once per attempt and version of the
     /// validator set.
     Stuck {
@@ -27,6 +35,8 @@ struct CollectorState {
     timeouts: u64,
     collector: Option<NodeId>,
     since_us: u64,
+    /// The earliest time of the next [`CollectorStep::Renew`].
+    renew_from_us: u64,
     stuck: bool,
 }
 
@@ -44,20 +54,14 @@ pub struct Collectors {
 }
 
 impl Collectors {
-    /// The steps to take now. `attached`: the validators with a stream to this super. Call this whenever a batch is
-    /// ordered or sealed, and several times per `turn_ms`.
-    pub fn tick(&mut self, now_us: u64, state: &State, attached: &BTreeSet<NodeId>) -> Vec<CollectorStep> {
+    /// The steps to take now. Call this whenever a batch is ordered or sealed, and several times per `turn_ms`.
+    pub fn tick(&mut self, now_us: u64, state: &State, attached: &Attached<'_>) -> Vec<CollectorStep> {
         let settings = &state.meta.settings;
-        let window: BTreeSet<u64> = state
-            .record_index
-            .pending
-            .iter()
-            .copied()
-            .take(usize::try_from(settings.handed_out).unwrap_or(1))
-            .collect();
+        let window: BTreeSet<u64> = state.open_batches().map(|batch| batch.number).collect();
         let turn_us = settings.turn_ms.saturating_mul(1_000);
         let silence_us = turn_us.saturating_mul(SILENT_TIMEOUTS);
-        self.silent.retain(|node, since_us| attached.contains(node) && now_us.saturating_sub(*since_us) < silence_us);
+        self.silent
+            .retain(|node, since_us| attached.contains_key(node) && now_us.saturating_sub(*since_us) < silence_us);
         let silent = &mut self.silent;
         self.open.retain(|batch, progress| {
             let open = window.contains(batch);
@@ -68,17 +72,24 @@ impl Collectors {
             open
         });
         let mut steps = Vec::new();
-        for number in window {
-            let Some(batch) = state.batches.get(&number) else { continue };
+        for batch in state.open_batches() {
+            let number = batch.number;
             let (attempt, set_version) = (batch.attempt, state.validators.version);
-            let fresh =
-                CollectorState { attempt, set_version, timeouts: 0, collector: None, since_us: now_us, stuck: false };
+            let fresh = CollectorState {
+                attempt,
+                set_version,
+                timeouts: 0,
+                collector: None,
+                since_us: now_us,
+                renew_from_us: 0,
+                stuck: false,
+            };
             let progress = self.open.entry(number).or_insert_with(|| fresh.clone());
             if (progress.attempt, progress.set_version) != (attempt, set_version) {
                 *progress = fresh;
             }
             // A collector whose stream broke is replaced at once.
-            if progress.collector.is_some_and(|collector| !attached.contains(&collector)) {
+            if progress.collector.is_some_and(|collector| !attached.contains_key(&collector)) {
                 progress.collector = None;
                 progress.timeouts += 1;
             }
@@ -93,11 +104,16 @@ impl Collectors {
                 progress.stuck = true;
                 steps.push(CollectorStep::Stuck { batch: number, turns: progress.timeouts / n });
             }
+            if now_us >= progress.renew_from_us && needs_renewal(state, batch, attached, progress.timeouts) {
+                progress.renew_from_us = now_us.saturating_add(turn_us);
+                steps.push(CollectorStep::Renew(RenewAttempt { batch: number, attempt }));
+            }
+            let may_sign = |node: &NodeId| attached.get(node).is_some_and(|lost| !lost.contains(batch));
             if progress.collector.is_none()
                 && let Some(validator) = select_collector(state, number, progress.timeouts, |node| {
-                    attached.contains(node) && !self.silent.contains_key(node)
+                    may_sign(node) && !self.silent.contains_key(node)
                 })
-                .or_else(|| select_collector(state, number, progress.timeouts, |node| attached.contains(node)))
+                .or_else(|| select_collector(state, number, progress.timeouts, |node| attached.contains_key(node)))
             {
                 progress.collector = Some(validator);
                 progress.since_us = now_us;
@@ -111,6 +127,15 @@ impl Collectors {
     pub fn stuck(&self) -> impl Iterator<Item = u64> {
         self.open.iter().filter(|(_, progress)| progress.stuck).map(|(batch, _)| *batch)
     }
+}
+
+/// Whether a batch needs a validator that signs only from the next attempt on. If the others are a quorum, they get one
+/// turn first. Otherwise one validator could end every attempt by reporting lost disks.
+fn needs_renewal(state: &State, batch: &Batch, attached: &Attached<'_>, timeouts: u64) -> bool {
+    let signing = attached.values().filter(|lost| !lost.contains(batch)).count();
+    let waiting = attached.values().filter(|lost| lost.ends_with(batch)).count();
+    let would_help = waiting > 0 && signing + waiting >= state.quorum();
+    state.has_level(FeatureLevel::EIGHT) && would_help && (signing < state.quorum() || timeouts > 0)
 }
 
 /// Returns the collector of a batch. Batch number and timeouts determine an index in the set, and the first available

@@ -5,10 +5,12 @@
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures
 //! seals the batch ([`seal`]). The set of signers is in [`validators`], [`collector`] selects the collector of the
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
+//! A batch that gets no quorum can have further [`attempts`].
 //!
 //! Invariant: the number and the records of a batch never change, so all honest validators compute the same root for an
 //! attempt, whichever super leads. A record is final only when a quorum of distinct validators has signed its batch.
 
+pub mod attempts;
 pub mod author_facts;
 mod authors;
 pub mod certificate;

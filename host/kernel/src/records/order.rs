@@ -89,7 +89,7 @@ pub struct Batch {
     /// Number of validators at that time.
     #[n(4)]
     pub set_size: u32,
-    /// The signing policy that was active at that time, or when an operator requested the current attempt.
+    /// The signing policy that was active at that time, or when an operator last retried the batch.
     #[n(5)]
     pub policy: Digest,
     /// Number of the current attempt, from 0.

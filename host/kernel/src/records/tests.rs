@@ -1,5 +1,6 @@
 //! Records, tested through the commands of a simulated cluster.
 
+mod attempts;
 mod author_facts;
 mod order;
 mod seal;
@@ -9,8 +10,9 @@ use alloc::collections::BTreeSet;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 
+use super::attempts::LostAttempts;
 use super::certificate::{Attestation, Certificate, ProofError, Verdict};
-use super::collector::{CollectorStep, Collectors};
+use super::collector::{Attached, CollectorStep, Collectors};
 use super::order::{Order, OrderResult, SubmittedRecord};
 use super::record::{Forward, ForwardError, ForwardPayload, Record};
 use super::review::POLICY_FAULT;
@@ -64,6 +66,12 @@ fn add_validator(world: &mut World, number: u8) -> Result<Reply, Rejection> {
     let validator =
         Validator { node: id(&key(number)), name: String::new(), address: "a:1".into(), has_connected: false };
     world.operate("", Operation::AddValidator(validator)).reply
+}
+
+/// These validators, none of which has lost its disk.
+fn intact(nodes: &BTreeSet<NodeId>) -> Attached<'static> {
+    static NONE: LostAttempts = LostAttempts::up_to(0);
+    nodes.iter().map(|node| (*node, &NONE)).collect()
 }
 
 fn order(world: &mut World, records: Vec<SubmittedRecord>) -> Vec<OrderResult> {

@@ -15,8 +15,8 @@ use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALID
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, Genesis, NodeId, PolicyEventKind,
-    Rejection, Reply, RowWrite, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Genesis, NodeId, PolicyEventKind, Rejection, Reply,
+    RowWrite, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -31,8 +31,7 @@ pub struct Validator {
     #[n(2)]
     pub address: String,
     /// Whether it has ever connected, and may therefore have signed batches. If it connects later with an empty table
-    /// of signatures, it has lost the old table. It then signs none of the existing batches, because it could
-    /// contradict an earlier signature.
+    /// of signatures, it has lost the old table. It then abstains from the existing [`attempts`](super::attempts).
     #[n(3)]
     pub has_connected: bool,
 }
@@ -358,28 +357,5 @@ impl State {
             detail: why.map_or_else(|| name.clone(), |why| format!("{name}: {why}")),
         });
         Ok(Reply::Done)
-    }
-
-    /// Starts another attempt at a batch, under the active signing policy.
-    pub(crate) fn retry_batch(
-        &mut self,
-        number: u64,
-        decision: Decision<'_>,
-        fx: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
-        let batch = self.batches.get_mut(&number).filter(|batch| batch.sealed.is_none());
-        let batch = alloc::sync::Arc::make_mut(batch.ok_or(Rejection::UnknownBatch)?);
-        let (from, attempt) = (batch.policy, batch.attempt.saturating_add(1));
-        (batch.policy, batch.attempt) = (policy, attempt);
-        let batch = alloc::sync::Arc::new(batch.clone());
-        fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
-        fx.events.push(ClusterEvent::Ordered(batch));
-        if self.has_level(FeatureLevel::EIGHT) {
-            self.complete_author_facts(number, fx);
-        }
-        let subject = ChangeSubject::BatchRetried { batch: number, attempt };
-        decision.log_change(subject, from.to_string(), policy.to_string(), fx);
-        Ok(Reply::Changed { count: 1 })
     }
 }

@@ -428,6 +428,7 @@ pub(crate) const fn is_about_records(command: &Command) -> bool {
             | Command::Seal(_)
             | Command::Evidence(_)
             | Command::ValidatorConnected(_)
+            | Command::RenewAttempt(_)
             | Command::PolicyReadiness(_)
     )
 }

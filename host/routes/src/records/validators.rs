@@ -101,7 +101,7 @@ pub async fn remove(
     apply_change(&app, by, body.reason, Operation::RemoveValidator(node)).await
 }
 
-/// Starts another attempt at a batch that gets no quorum, under the active signing policy.
+/// Starts another attempt at one unsealed batch or at all of them, under the active signing policy.
 #[utoipa::path(post, path = "/v1/records/retry", tag = "records", request_body = RetryBody,
     responses((status = 200, body = Changed), (status = 404, description = "unknown_batch")))]
 pub async fn retry(
@@ -109,7 +109,12 @@ pub async fn retry(
     State(app): State<App>,
     Body(body): Body<RetryBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    apply_change(&app, by, body.reason, Operation::RetryBatch(body.batch)).await
+    let operation = match (body.batch, body.all) {
+        (Some(batch), false) => Operation::RetryBatch(batch),
+        (None, true) => Operation::RetryBatches,
+        (Some(_), true) | (None, false) => return Err(Problem::new(Code::BadJson, "give either `batch` or `all`")),
+    };
+    apply_change(&app, by, body.reason, operation).await
 }
 
 /// Two conflicting attestations of one validator.

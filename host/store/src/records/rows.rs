@@ -22,6 +22,8 @@ const SEQUENCES_TABLE: &str = "sequences";
 pub(crate) const GENESIS: Key = Table::Meta.key(0);
 pub(crate) const TALLY: Key = Table::Meta.key(1);
 pub(crate) const ABSTAIN: Key = Table::Meta.key(2);
+/// Earlier releases ignore this row, and abstain from all attempts of the batches up to [`ABSTAIN`].
+pub(crate) const LOST_ATTEMPTS: Key = Table::Meta.key(3);
 
 /// The space of a batch's rows in the index and in its frames, without those of its digests, in bytes.
 const BATCH_ROWS_BYTES: u64 = 640;

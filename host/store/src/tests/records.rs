@@ -8,6 +8,7 @@ mod segments;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kernel::records::attempts::LostAttempts;
 use kernel::records::certificate::{Attestation, Certificate, Verdict};
 use kernel::records::order::{BatchContents, SubmittedRecord};
 use kernel::records::sealed_batch::SealedBatch;
@@ -142,7 +143,7 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
         power.fail_at(at % 7 + 1, Failure::Refusal);
         while records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).is_ok() {
             // The batch is stored, so sealing it again writes nothing. Write something else until the disk fails.
-            if records.set_abstain_to(at).is_err() {
+            if records.set_lost_attempts(&LostAttempts::up_to(at)).is_err() {
                 break;
             }
         }
@@ -156,7 +157,7 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
         records.reopen().unwrap();
         records.skip_to(LogIndex(0)).unwrap();
         assert!(records.failure().is_some() && !records.must_reopen(), "the failure lasts until a write succeeds");
-        records.set_abstain_to(at).unwrap();
+        records.set_lost_attempts(&LostAttempts::up_to(at)).unwrap();
         assert_eq!(records.failure(), None);
         records.seal(std::slice::from_ref(batch), KEEP_SIGNED_ROOTS).unwrap();
         for kept in &all_batches[..at as usize] {
@@ -199,17 +200,15 @@ fn a_file_without_records_is_rejected() {
 }
 
 #[test]
-fn a_new_file_is_fresh_until_abstain_to_is_set() {
+fn lost_attempts_are_unknown_in_a_new_file_and_survive_a_restart() {
     let disk = Disk::memory();
     for _ in 0..2 {
-        let records = open(&disk);
-        assert_eq!((records.is_fresh().unwrap(), records.abstain_to().unwrap()), (true, 0));
+        assert_eq!(open(&disk).lost_attempts().unwrap(), None);
     }
-    open(&disk).set_abstain_to(41).unwrap();
-    let records = open(&disk);
-    assert_eq!((records.is_fresh().unwrap(), records.abstain_to().unwrap()), (false, 41));
-    records.set_abstain_to(7).unwrap();
-    assert_eq!(records.abstain_to().unwrap(), 41, "it never decreases");
+    for lost in [LostAttempts::up_to(41), LostAttempts { last_batch: 41, open: Some([(40, 2)].into()) }] {
+        open(&disk).set_lost_attempts(&lost).unwrap();
+        assert_eq!(open(&disk).lost_attempts().unwrap(), Some(lost));
+    }
 }
 
 #[test]
@@ -464,7 +463,7 @@ fn digests_are_written_gradually_and_deleted_after_pruning() {
     transaction.open_table(DIGESTS).unwrap().insert(same_prefix, ()).unwrap();
     transaction.commit().unwrap();
     // Readers see the row after the next checkpoint.
-    records.set_abstain_to(0).unwrap();
+    records.set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
     assert_found(&records, &sealed[50..51]);
     drop(records);
     let records = open();
@@ -612,7 +611,7 @@ fn a_damaged_row_is_an_error() {
         .unwrap();
     transaction.commit().unwrap();
     // Readers see the row after the next checkpoint.
-    records.set_abstain_to(0).unwrap();
+    records.set_lost_attempts(&LostAttempts::up_to(0)).unwrap();
     damaged(records.complete_to().err());
     damaged(records.totals().err());
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
-use kernel::NodeId;
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
+use kernel::{FeatureLevel, NodeId};
 use raft::Member;
 use wire::statements::AuditReport;
 
@@ -15,6 +15,7 @@ use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
 use crate::checks::health::CheckHealth;
 use crate::policy_manager::FileAlerts;
+use crate::records::hub::stuck_hint;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
@@ -40,6 +41,8 @@ pub struct Health {
     pub quorum: usize,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
+    /// The cluster's feature level, which decides what an alert can advise.
+    pub level: FeatureLevel,
     /// The display name and the last report of each validator that checks rounds for statements.
     pub audit_reports: Vec<(String, AuditReport)>,
     /// Difference between this machine's clock and the cluster's time, ms; negative = the clock is behind. `None` =
@@ -176,11 +179,9 @@ impl Health {
             };
             all.push(code.alert(format!("the validator {name} signs no statements: {problem}"), hint).about(name));
         }
-        for batch in &self.stuck_batches {
-            let hint = format!("check the validators' logs for the reason; then `pingward record retry {batch}`");
-            let alert = AlertCode::BatchStuck
-                .alert(format!("batch {batch} of the records does not get enough signatures"), hint);
-            all.push(alert.about(batch));
+        if let Some(first) = self.stuck_batches.first() {
+            let message = format!("records do not get enough signatures; the oldest are in batch {first}");
+            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, *first)));
         }
         all.extend(self.time.alerts(self.clock_off_ms, self.voters().0));
         if self.is_restore_unconfirmed {
@@ -277,7 +278,7 @@ mod tests {
         );
         assert_eq!(codes(&Health { leads: false, ..health }), [""; 0], "only the leader reports missing validators");
         let held =
-            Health { held_slots: vec![Slot::Ban], stuck_batches: vec![7], clock_off_ms: Some(-90_000), ..healthy() };
+            Health { held_slots: vec![Slot::Ban], stuck_batches: vec![7, 8], clock_off_ms: Some(-90_000), ..healthy() };
         assert_eq!(codes(&held), ["batch_stuck", "clock_off", "moves_held"]);
         assert!(held.alerts()[1].summary.contains("1 min 30 s behind"), "{:?}", held.alerts());
     }

@@ -6,22 +6,25 @@
 //! proposal fails, they are lost here: the next collector gathers signatures again, and validators send their evidence
 //! to the next leader.
 
+mod stream;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
 use kernel::policies::decide::Slot;
-use kernel::records::collector::{CollectorStep, Collectors};
-use kernel::records::order::Batch;
-use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected, Validators};
-use kernel::{ClusterEvent, Command, Digest, FeatureLevel, LogIndex, NodeId, Rejection, State};
+use kernel::records::attempts::{LostAttempts, RenewAttempt};
+use kernel::records::collector::{Attached, CollectorStep, Collectors};
+use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
+use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
+use stream::{SentState, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use wire::records::{FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello};
+use wire::records::{FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use crate::group::Group;
@@ -31,8 +34,6 @@ use crate::metrics::SuperMetrics;
 /// assignments and some seals. A validator that exceeds it is disconnected, and receives everything again when it
 /// reconnects.
 const OUTBOUND_CAPACITY: usize = 1_024;
-/// Maximum number of seals sent to a validator that reconnects. It fetches older ones from other validators.
-const MAX_SENT_SEALS: usize = 512;
 /// Within `records.turn_ms`, the leader checks this many times whether a batch needs a new collector.
 const CHECKS_PER_TURN: u32 = 8;
 const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -61,31 +62,6 @@ pub struct CollectorFailure {
     pub collector: NodeId,
     /// Which signatures are missing, and why.
     pub reason: String,
-}
-
-/// The stream of one validator.
-struct ValidatorStream {
-    /// Distinguishes this stream from an earlier one of the same validator.
-    number: u64,
-    out: mpsc::Sender<ToValidator>,
-    /// The log index up to which the validator has stored all sealed batches.
-    stored_to: LogIndex,
-    level: FeatureLevel,
-    sent: SentState,
-}
-
-/// What this super has sent to a validator since this super became the leader.
-#[derive(Default)]
-struct SentState {
-    leading: bool,
-    /// Identifies the last signing setup by the tag of the validator set, the version of the settings, the signing
-    /// policies, and the index of the group's membership. A new setup makes the validator fetch the list of supers.
-    setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
-    policies: BTreeSet<Digest>,
-    /// The unsealed batches that were sent, each with its attempt.
-    batches: BTreeSet<(u64, u32)>,
-    /// Seals up to this log index need not be sent.
-    sealed: LogIndex,
 }
 
 /// An accepted stream. Dropping it disconnects the validator from the hub.
@@ -163,14 +139,15 @@ impl Hub {
     ) -> Result<(ToValidator, StreamHandle), RecordRejection> {
         let refused = |code, detail: String| Err(RecordRejection::new(code, detail));
         let group = &self.inner.group;
-        // A validator without its signed roots abstains up to the last batch in the welcome. An old state would name
-        // too low a batch, and the validator could sign a second root for a later one.
-        if hello.lacks_signed_roots && group.linearizable().await.is_err() {
+        if LostAttempts::need_current_state(hello.lost.as_ref()) && group.linearizable().await.is_err() {
             return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
         }
-        let (cluster, validator, last_batch) = group.read(|state| {
-            let validator = state.validators.get(&node).cloned();
-            (state.meta.cluster.clone(), validator, state.meta.records.batch)
+        let (cluster, validator) = group.read(|state| {
+            let validator = state
+                .validators
+                .get(&node)
+                .map(|row| (row.has_connected, state.lost_attempts(row, hello.lost.as_ref())));
+            (state.meta.cluster.clone(), validator)
         });
         if cluster.id.is_empty() {
             return refused(RejectionCode::NoLeader, "this super has not joined a group yet".into());
@@ -178,12 +155,12 @@ impl Hub {
         if !same_cluster(&hello.cluster, &cluster) {
             return refused(RejectionCode::WrongCluster, format!("this super belongs to {cluster}"));
         }
-        let Some(validator) = validator else {
+        let Some((has_connected, lost)) = validator else {
             let detail =
                 format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
             return refused(RejectionCode::NotAValidator, detail);
         };
-        if !validator.has_connected {
+        if !has_connected {
             // Write this to the log before the validator signs anything. If the validator later loses its signature
             // table, the cluster knows that it may have signed batches before.
             let result = group.propose(Command::ValidatorConnected(ValidatorConnected { validator: node })).await;
@@ -202,12 +179,12 @@ impl Hub {
             out,
             stored_to: hello.stored_up_to,
             level: hello.level,
+            lost: lost.clone(),
             sent: SentState::default(),
         };
         self.attached().insert(node, stream);
         self.inner.changed.notify_one();
-        let welcome =
-            ToValidator::Welcome { cluster: cluster.to_string(), was_connected: validator.has_connected, last_batch };
+        let welcome = ToValidator::Welcome { cluster: cluster.to_string(), lost };
         Ok((welcome, StreamHandle { out: receiver, number, node, hub: self.clone() }))
     }
 
@@ -316,7 +293,6 @@ impl Hub {
     ) -> Duration {
         let now_us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         let mut attached = self.attached();
-        let keys: BTreeSet<NodeId> = attached.keys().copied().collect();
         let (steps, turn_ms) = self.inner.group.read(|state| {
             let mut dropped = Vec::new();
             for (node, stream) in attached.iter_mut() {
@@ -327,7 +303,8 @@ impl Hub {
             for node in dropped {
                 attached.remove(&node);
             }
-            let steps = if leads { collectors.tick(now_us, state, &keys) } else { Vec::new() };
+            let validators: Attached<'_> = attached.iter().map(|(node, stream)| (*node, &stream.lost)).collect();
+            let steps = if leads { collectors.tick(now_us, state, &validators) } else { Vec::new() };
             let mut unsealed = self.inner.unsealed.lock();
             unsealed.retain(|batch, _| state.record_index.pending.contains(batch));
             metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
@@ -342,13 +319,16 @@ impl Hub {
                         let _sent = stream.out.try_send(ToValidator::BecomeCollector { batch, attempt });
                     }
                 }
+                CollectorStep::Renew(renewal) => {
+                    tokio::spawn(renew_attempt(self.inner.group.clone(), renewal));
+                }
                 CollectorStep::Stuck { batch, turns } => {
                     let reason = self.unsealed().remove(&batch).map(|failure| format!(" ({})", failure.reason));
                     let reason = reason.unwrap_or_default();
+                    let hint = stuck_hint(self.inner.group.read(|state| state.meta.level), batch);
                     let detail = format!(
                         "batch {batch} does not get enough signatures{reason}; gathering them has failed {turns} \
-                         times per validator. Check `pingward validators list`. If all validators run again and the \
-                         batch is still not sealed, run `pingward record retry {batch}`"
+                         times per validator. {hint}"
                     );
                     tracing::error!(batch, turns, "{detail}");
                     events.publish_stuck_batch(self.inner.group.now_ms(), batch, &detail);
@@ -366,102 +346,23 @@ impl Hub {
     }
 }
 
-impl ValidatorStream {
-    /// Sends everything that the validator lacks. Returns `false` if its queue is full.
-    fn send_updates(&mut self, state: &State, leads: bool) -> bool {
-        if self.sent.leading != leads {
-            // Another leader may have sent other updates meanwhile, so send everything again.
-            self.sent = SentState { leading: leads, sealed: self.stored_to, ..SentState::default() };
-            if !self.send(ToValidator::IsLeader(leads)) {
-                return false;
-            }
-        }
-        !leads
-            || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
-    }
-
-    fn send(&self, message: ToValidator) -> bool {
-        self.out.try_send(message).is_ok()
-    }
-
-    fn send_setup(&mut self, state: &State) -> bool {
-        let settings = &state.meta.settings;
-        let policies = signing_policies(state);
-        let setup =
-            Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
-        if self.sent.setup == setup {
-            return true;
-        }
-        self.sent.setup = setup;
-        self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
-            validators: Validators { earlier: None, ..state.validators.clone() },
-            quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
-            collect_timeout_ms: settings.turn_ms,
-            limits: settings.policy_limits(),
-            policies,
-        })))
-    }
-
-    fn send_policies(&mut self, state: &State) -> bool {
-        let current = signing_policies(state);
-        self.sent.policies.retain(|digest| current.contains(digest));
-        for digest in current {
-            if self.sent.policies.contains(&digest) {
-                continue;
-            }
-            let Some(row) = state.policies.get(&digest) else { continue };
-            let Some(component) = state.components.get(&row.component) else { continue };
-            let policy = ToValidator::Policy { digest, component: component.to_vec(), config: row.config.clone() };
-            if !self.send(policy) {
-                return false;
-            }
-            self.sent.policies.insert(digest);
-        }
-        true
-    }
-
-    fn send_batches(&mut self, state: &State) -> bool {
-        let window = usize::try_from(state.meta.settings.handed_out).unwrap_or(1);
-        let open: Vec<u64> = state.record_index.pending.iter().copied().take(window).collect();
-        self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
-        for number in open {
-            let Some(batch) = state.batches.get(&number) else { continue };
-            if self.sent.batches.contains(&(number, batch.attempt)) {
-                continue;
-            }
-            let Some(contents) = state.contents_to_judge(batch) else { continue };
-            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new(contents));
-            if !self.send(message) {
-                return false;
-            }
-            self.sent.batches.insert((number, batch.attempt));
-        }
-        true
-    }
-
-    fn send_seals(&mut self, state: &State) -> bool {
-        let from = self.sent.sealed;
-        if state.meta.records.sealed_at <= from {
-            return true;
-        }
-        let new_seals: Vec<(LogIndex, u64)> =
-            state.record_index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
-        // Send only the last `MAX_SENT_SEALS` batches, and only if the state still has their records. The validator
-        // fetches the others from other validators.
-        for (at, number) in new_seals.iter().skip(new_seals.len().saturating_sub(MAX_SENT_SEALS)) {
-            let Some(batch) = state.batches.get(number).filter(|batch| !batch.records.is_empty()) else { continue };
-            if !self.send(ToValidator::Sealed(Box::new(Batch::clone(batch)))) {
-                return false;
-            }
-            self.sent.sealed = *at;
-        }
-        self.sent.sealed = state.meta.records.sealed_at;
-        true
+/// If the proposal fails, [`Collectors`] asks for it again.
+async fn renew_attempt(group: Group, renewal: RenewAttempt) {
+    let batch = renewal.batch;
+    match group.propose(Command::RenewAttempt(renewal)).await {
+        Ok(Ok(_)) => tracing::info!(batch, "started a new attempt, because a validator has lost its data"),
+        Ok(Err(reject)) => tracing::debug!(batch, ?reject, "new attempt rejected"),
+        Err(error) => tracing::debug!(batch, %error, "cannot write a new attempt to the log"),
     }
 }
 
-fn signing_policies(state: &State) -> BTreeSet<Digest> {
-    state.policies.iter().filter(|(_, row)| row.slot == Slot::Signing).map(|(digest, _)| *digest).collect()
+/// The advice for an operator whose cluster has a stuck batch.
+pub(crate) fn stuck_hint(level: FeatureLevel, batch: u64) -> String {
+    let batches = if level >= FeatureLevel::EIGHT { "--all".into() } else { batch.to_string() };
+    format!(
+        "`pingward validators list` shows why. Correct that, and upgrade any super or validator of an earlier release. \
+         If records still wait, run `pingward record retry {batches}`"
+    )
 }
 
 /// Waits for an event about records, validators or signing policies.

@@ -24,8 +24,8 @@ pub enum PrepareError {
 /// Why this validator does not sign a batch.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Abstention {
-    #[error("the batch is older than this validator's signature table")]
-    OlderThanSignatureTable,
+    #[error("this validator may have signed this attempt before it lost its data")]
+    LostAttempt,
     #[error("the records differ from the ones that were ordered")]
     OtherRecords,
     #[error("the author of the record {0} is not proven")]

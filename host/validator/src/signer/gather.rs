@@ -22,14 +22,13 @@ const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
 
 impl Signer {
     /// Waits for a batch and the result of its evaluation; `None` after the timeout.
-    async fn wait_for_result(&self, number: u64, within: Duration) -> Option<(Arc<Batch>, JudgeResult)> {
+    async fn wait_for_result(&self, number: u64, attempt: u32, within: Duration) -> Option<(Arc<Batch>, JudgeResult)> {
         let waiting = async {
             let mut changed = self.inner.changed.subscribe();
             loop {
                 let evaluation = self
                     .lock()
-                    .evaluations
-                    .get(&number)
+                    .evaluation(number, attempt)
                     .map(|evaluation| (Arc::clone(&evaluation.batch), evaluation.result.clone()));
                 if let Some((batch, mut result)) = evaluation {
                     let result = result
@@ -91,11 +90,12 @@ impl Signer {
             return Err(AttestError::InvalidSignature);
         }
         let within = self.lock().collector_timeout.min(MAX_ATTEST_WAIT);
-        let result = self.wait_for_result(request.attestation.batch, within).await;
+        let Attestation { batch: number, attempt, .. } = request.attestation;
+        let result = self.wait_for_result(number, attempt, within).await;
         // Record only attestations for batches that this validator has received. The number of stored attestations is
         // limited, and a validator that invents batches must not displace the others.
         if let Some((batch, _)) = &result
-            && batch.attempt == request.attestation.attempt
+            && batch.attempt == attempt
         {
             self.record_attestation(from, &request.attestation, request.signature);
         }
@@ -103,7 +103,7 @@ impl Signer {
             Some((batch, JudgeResult::Persisted { root, .. })) => (batch, root),
             Some((_, JudgeResult::Abstains(why))) => return Err(why.into()),
             Some((_, JudgeResult::Pending)) | None => {
-                return Err(AttestError::Abstains(self.pending_reason(request.attestation.batch).into()));
+                return Err(AttestError::Abstains(self.pending_reason(number, attempt).into()));
             }
         };
         let ours = self.attestation(&batch, root);
@@ -132,8 +132,8 @@ impl Signer {
                 state.validators.set.clone(),
             )
         };
-        let pending = || GatherError::Abstains(self.pending_reason(number).into());
-        let (batch, result) = self.wait_for_result(number, timeout_per_validator).await.ok_or_else(pending)?;
+        let pending = || GatherError::Abstains(self.pending_reason(number, attempt).into());
+        let (batch, result) = self.wait_for_result(number, attempt, timeout_per_validator).await.ok_or_else(pending)?;
         let (codes, root) = match result {
             JudgeResult::Persisted { codes, root } => (codes, root),
             JudgeResult::Abstains(why) => return Err(why.into()),

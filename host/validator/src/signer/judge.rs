@@ -34,23 +34,22 @@ impl From<Abstention> for Undecided {
 }
 
 impl Signer {
-    /// Starts the evaluation of a batch. Does nothing if this attempt was received before, or if too many batches are
-    /// in progress.
+    /// Starts the evaluation of a batch. Does nothing if this or a later attempt was received before, or if too many
+    /// batches are in progress.
     pub fn judge(&self, batch: Batch, contents: BatchContents) {
         let number = batch.number;
         let mut state = self.lock();
-        let is_known =
-            state.evaluations.get(&number).is_some_and(|evaluation| evaluation.batch.attempt == batch.attempt);
+        let is_known = state.evaluations.get(&number).is_some_and(|evaluation| !batch.replaces(&evaluation.batch));
         if is_known || state.evaluations.len() >= MAX_EVALUATIONS && !state.evaluations.contains_key(&number) {
             return;
         }
         let (batch, contents) = (Arc::new(batch), Arc::new(contents));
         let (result_tx, result) = watch::channel(JudgeResult::Pending);
         let (signer, evaluated_batch, records) = (self.clone(), Arc::clone(&batch), Arc::clone(&contents));
-        let abstains = number <= state.abstains_to;
+        let abstains = state.lost.contains(&batch);
         let task = tokio::spawn(async move {
             let outcome = if abstains {
-                JudgeResult::Abstains(Abstention::OlderThanSignatureTable)
+                JudgeResult::Abstains(Abstention::LostAttempt)
             } else {
                 signer.evaluate(evaluated_batch, records).await
             };
@@ -154,8 +153,8 @@ impl Signer {
     }
 
     /// Why a batch has no result yet.
-    pub(super) fn pending_reason(&self, batch: u64) -> PendingReason {
-        let policy = self.lock().evaluations.get(&batch).map(|evaluation| evaluation.batch.policy);
+    pub(super) fn pending_reason(&self, batch: u64, attempt: u32) -> PendingReason {
+        let policy = self.lock().evaluation(batch, attempt).map(|evaluation| evaluation.batch.policy);
         let Some(policy) = policy else { return PendingReason::NoBatch };
         match self.inner.policies.borrow().get(&policy) {
             None => PendingReason::NoPolicy,

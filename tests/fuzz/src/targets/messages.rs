@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use kernel::checks::service::Service;
+use kernel::records::attempts::LostAttempts;
 use kernel::{Digest, LogIndex, ProtocolVersion, RoundId, Term};
 use prost::Message;
 use wire::message::{FromFollower, Hello, Ping, Pong, Role, SuperAddress, ToFollower, Welcome};
@@ -106,9 +107,10 @@ fn fuzz_partial_reports() {
 #[test]
 fn fuzz_messages_of_validators() {
     let (cluster, policy) = (cluster().to_string(), Digest::of(b"policy"));
+    let lost = LostAttempts { last_batch: 4, open: Some([(3, 1)].into()) };
     let hello = ValidatorHello {
         cluster: cluster.clone(),
-        lacks_signed_roots: true,
+        lost: Some(lost.clone()),
         stored_up_to: LogIndex(9),
         name: "one".into(),
         software: "0.6.0".into(),
@@ -122,7 +124,7 @@ fn fuzz_messages_of_validators() {
     ];
     messages(sent, |message| records::write_validator_message(&message), records::read_validator_message);
     let received = [
-        ToValidator::Welcome { cluster, was_connected: true, last_batch: 4 },
+        ToValidator::Welcome { cluster, lost },
         ToValidator::Policy { digest: policy, component: vec![0; 8], config: "{}".into() },
         ToValidator::BecomeCollector { batch: 4, attempt: 1 },
     ];

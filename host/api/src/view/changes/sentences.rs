@@ -66,6 +66,7 @@ impl Sentence {
             S::Equivocation(node) => cluster("validator", format!("removed the validator {node} for equivocation")),
             S::TrustedPresence => cluster("presence", format!("trusted the observations of {to}")),
             S::BatchRetried { .. } => cluster("batch", format!("had the {what} judged by {to} in place of {from}")),
+            S::BatchesRetried(_) => cluster("batch", format!("had the {what} judged by {to}")),
             S::Forgery(..) => cluster("forgery", format!("refused a {what}")),
             S::TimeSet => cluster("time", format!("set the cluster's time {to}")),
             S::TimeConfirmed => cluster("time", "confirmed the cluster's time".into()),

@@ -236,6 +236,9 @@ pub enum Operation {
     /// Starts another attempt at a batch that no quorum signed, under the active signing policy.
     #[n(17)]
     RetryBatch(#[n(0)] u64),
+    /// Does the same for every unsealed batch. From feature level 8 on.
+    #[n(120)]
+    RetryBatches,
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
     #[n(18)]

@@ -35,6 +35,7 @@ impl Command {
             Self::RaiseLevel(_) => "raise",
             Self::AdjustTime(_) => "adjust_time",
             Self::SpotChecks(_) => "spot_checks",
+            Self::RenewAttempt(_) => "renew_attempt",
             Self::RecordBackup(_) => "record_backup",
             Self::OperateOnce(_) => "operate_once",
         }
@@ -52,7 +53,7 @@ impl Command {
             Self::SealStatement(_) => FeatureLevel::THREE,
             Self::Approve(approval) => approval.level(),
             Self::AdjustTime(_) => FeatureLevel::FIVE,
-            Self::SpotChecks(_) | Self::RecordBackup(_) => FeatureLevel::EIGHT,
+            Self::SpotChecks(_) | Self::RecordBackup(_) | Self::RenewAttempt(_) => FeatureLevel::EIGHT,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -158,6 +159,7 @@ impl Command {
             | Self::PolicyReadiness(_)
             | Self::RaiseLevel(_)
             | Self::RecordBackup(_)
+            | Self::RenewAttempt(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -208,6 +210,7 @@ impl Command {
             | Self::Seal(_)
             | Self::SealStatement(_)
             | Self::ValidatorConnected(_)
+            | Self::RenewAttempt(_)
             | Self::PolicyReadiness(_) => {
                 return;
             }

@@ -152,6 +152,9 @@ pub enum ChangeSubject {
         #[n(1)]
         attempt: u32,
     },
+    /// An operator retried all unsealed batches, with their number.
+    #[n(40)]
+    BatchesRetried(#[n(0)] u64),
     /// A super proposed a forged command of this kind.
     #[n(27)]
     Forgery(#[n(0)] String, #[n(1)] NodeId),
@@ -239,6 +242,7 @@ impl fmt::Display for ChangeSubject {
             Self::Equivocation(node) => write!(f, "validator {node} removed by evidence"),
             Self::TrustedPresence => f.write_str("trusted presence"),
             Self::BatchRetried { batch, attempt } => write!(f, "records of batch {batch}, attempt {attempt}"),
+            Self::BatchesRetried(count) => write!(f, "records of all unsealed batches ({count})"),
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),

@@ -84,7 +84,7 @@ fn collectors_rotate_and_silent_ones_come_last() {
     let mut attached: BTreeSet<NodeId> = set.iter().copied().collect();
     let assign = |batch, index: usize| CollectorStep::Assign { batch, validator: set[index] };
     let mut tick = |world: &World, now_ms: u64, attached: &BTreeSet<NodeId>| {
-        collectors.tick(now_ms * 1_000, &world.state, attached)
+        collectors.tick(now_ms * 1_000, &world.state, &intact(attached))
     };
     // Two batches at a time, each with its own collector.
     assert_eq!(tick(&world, 0, &attached), [assign(1, 1), assign(2, 2)]);
@@ -127,7 +127,7 @@ fn a_silent_collector_returns_after_a_while_or_after_a_seal() {
         order_bodies(&mut world, &[&body.to_string()]);
     }
     let mut collectors = Collectors::default();
-    let mut tick = |world: &World, now_ms: u64| collectors.tick(now_ms * 1_000, &world.state, &attached);
+    let mut tick = |world: &World, now_ms: u64| collectors.tick(now_ms * 1_000, &world.state, &intact(&attached));
     let seal_batch = |world: &mut World, batch: u64| seal(world, batch, &[0], &[1, 2, 3]).unwrap();
     // Validator 1 is silent, so validator 2 becomes the collector of batch 1, and later of batch 5 as well.
     assert_eq!(tick(&world, 0), [assign(1, 1)]);

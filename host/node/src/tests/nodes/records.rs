@@ -286,30 +286,24 @@ async fn the_leader_and_the_set_of_validators_may_change_while_batches_are_open(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_validator_that_lost_its_storage_signs_no_earlier_batch() {
-    let (cluster, mut validators) = start_cluster(1, 4).await;
+async fn a_validator_that_lost_its_disk_signs_waiting_batches_in_their_next_attempt() {
+    let (cluster, mut validators) = start_cluster(3, 3).await;
     let follower = cluster.follower(1).await;
-    wait_until_stored(&follower, submit(&follower, "before").await.0).await;
     let lost = &mut validators[0];
-    lost.node.take().unwrap().kill().await;
-    lost.disk = Disk::memory();
-    lost.start().await;
-    let store = wait_for_value(part(lost.node()).store.clone()).await;
-    wait_until_attached(lost, 1).await;
-    let mut abstain_to = 0;
-    timeout(HANG, async {
-        while abstain_to == 0 {
-            abstain_to = store.abstain_to().unwrap();
-            tokio::task::yield_now().await;
+    for loss in 0..2 {
+        lost.node.take().unwrap().kill().await;
+        // More batches wait than the leader sends at a time.
+        let mut waiting = Vec::new();
+        for number in 0..10 {
+            waiting.push(submit(&follower, &format!("{loss} {number}")).await.0);
         }
-    })
-    .await
-    .unwrap();
-    let ordered = cluster.leader().await.read(|state| state.meta.records.batch);
-    assert!(abstain_to >= 1 && abstain_to <= ordered, "{abstain_to} of {ordered}");
-    // The validator signs and stores batches that are ordered later.
-    for number in 0..4 {
-        wait_until_stored(lost.node(), submit(&follower, &format!("after {number}")).await.0).await;
+        lost.disk = Disk::memory();
+        lost.start().await;
+        for digest in waiting {
+            assert_eq!(wait_until_stored(&follower, digest).await.proof.certificate.attestation.attempt, 1);
+        }
+        let later = wait_until_stored(lost.node(), submit(&follower, "later").await.0).await;
+        assert_eq!(later.proof.certificate.attestation.attempt, 0);
     }
     stop_all(cluster, validators, vec![follower]).await;
 }

@@ -174,6 +174,8 @@ async fn an_invalid_change_has_no_effect_and_names_the_field() {
         ("POST", "/v1/validators", json!({ "node": node, "address": "a:1" }), "wrong_role", ""),
         ("POST", "/v1/validators", json!({ "node": stranger, "address": "a" }), "bad_json", "address"),
         ("POST", "/v1/records/retry", json!({ "batch": 1 }), "unknown_batch", ""),
+        ("POST", "/v1/records/retry", json!({}), "bad_json", "either"),
+        ("POST", "/v1/records/retry", json!({ "batch": 1, "all": true }), "bad_json", "either"),
         ("POST", "/v1/policies/ban/rollback", json!({}), "nothing_to_roll_back", ""),
     ] {
         let answer = rig.operate(method, path, &body).await;

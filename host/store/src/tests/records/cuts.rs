@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kernel::records::attempts::LostAttempts;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, LogIndex};
 
@@ -70,8 +71,8 @@ impl ExpectedRecords {
         if totals.complete_to < self.complete {
             return Err(format!("`complete_to` has decreased from {} to {}", self.complete, totals.complete_to));
         }
-        if records.abstain_to().map_err(describe)? < self.abstain.unwrap_or(0) {
-            return Err("`abstain_to` has decreased".into());
+        if records.lost_attempts().map_err(describe)?.map(|lost| lost.last_batch) < self.abstain {
+            return Err("the last lost batch has decreased".into());
         }
         let (mut batches, mut stored_records) = (0, 0);
         for batch in &self.all_batches {
@@ -167,7 +168,7 @@ impl ExpectedRecords {
             }
             _ => {
                 let batch = self.abstain.unwrap_or(0) + 1;
-                records.set_abstain_to(batch)?;
+                records.set_lost_attempts(&LostAttempts::up_to(batch))?;
                 self.abstain = Some(batch);
             }
         }

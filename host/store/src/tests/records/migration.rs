@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kernel::LogIndex;
+use kernel::records::attempts::LostAttempts;
 use kernel::records::sealed_batch::SealedBatch;
 use redb::ReadableDatabase as _;
 
@@ -60,7 +61,7 @@ fn assert_migrated(records: &Records, batches: &[SealedBatch]) {
     let (pending, sealed) = batches.split_last().unwrap();
     assert_eq!(records.after(LogIndex(0), usize::MAX, 1_000).unwrap(), sealed);
     assert_eq!(records.contents(pending.number()).unwrap(), Some(contents(pending)));
-    assert_eq!(records.abstain_to().unwrap(), ABSTAIN_TO);
+    assert_eq!(records.lost_attempts().unwrap(), Some(LostAttempts::up_to(ABSTAIN_TO)));
     for batch in batches {
         let answer = records.persist_pending(batch.number(), 0, root(2), &contents(batch)).unwrap();
         assert_eq!(answer, SignPermission::ConflictingRoot(root(1)));

@@ -1,0 +1,136 @@
+//! Sends a validator the setup, policies, batches and seals that it has not received from this leader.
+
+use std::collections::BTreeSet;
+
+use kernel::policies::decide::Slot;
+use kernel::records::attempts::LostAttempts;
+use kernel::records::order::Batch;
+use kernel::records::validators::Validators;
+use kernel::{Digest, FeatureLevel, LogIndex, State};
+use tokio::sync::mpsc;
+use wire::records::{SigningSetup, ToValidator};
+
+/// Maximum number of seals sent to a validator that reconnects. It fetches older ones from other validators.
+const MAX_SENT_SEALS: usize = 512;
+
+/// The stream of one validator.
+pub(super) struct ValidatorStream {
+    /// Distinguishes this stream from an earlier one of the same validator.
+    pub(super) number: u64,
+    pub(super) out: mpsc::Sender<ToValidator>,
+    /// The log index up to which the validator has stored all sealed batches.
+    pub(super) stored_to: LogIndex,
+    pub(super) level: FeatureLevel,
+    /// The attempts from which the validator abstains.
+    pub(super) lost: LostAttempts,
+    pub(super) sent: SentState,
+}
+
+/// What this super has sent to a validator since this super became the leader.
+#[derive(Default)]
+pub(super) struct SentState {
+    leading: bool,
+    /// Identifies the last signing setup by the tag of the validator set, the version of the settings, the signing
+    /// policies, and the index of the group's membership. A new setup makes the validator fetch the list of supers.
+    setup: Option<(Digest, u64, BTreeSet<Digest>, LogIndex)>,
+    policies: BTreeSet<Digest>,
+    /// The unsealed batches that were sent, each with its attempt.
+    batches: BTreeSet<(u64, u32)>,
+    /// Seals up to this log index need not be sent.
+    sealed: LogIndex,
+}
+
+impl ValidatorStream {
+    /// Sends everything that the validator lacks. Returns `false` if its queue is full.
+    pub(super) fn send_updates(&mut self, state: &State, leads: bool) -> bool {
+        if self.sent.leading != leads {
+            // Another leader may have sent other updates meanwhile, so send everything again.
+            self.sent = SentState { leading: leads, sealed: self.stored_to, ..SentState::default() };
+            if !self.send(ToValidator::IsLeader(leads)) {
+                return false;
+            }
+        }
+        !leads
+            || self.send_setup(state) && self.send_policies(state) && self.send_batches(state) && self.send_seals(state)
+    }
+
+    fn send(&self, message: ToValidator) -> bool {
+        self.out.try_send(message).is_ok()
+    }
+
+    fn send_setup(&mut self, state: &State) -> bool {
+        let settings = &state.meta.settings;
+        let policies = signing_policies(state);
+        let setup =
+            Some((state.validators_tag(), state.meta.settings_version, policies.clone(), state.meta.membership_index));
+        if self.sent.setup == setup {
+            return true;
+        }
+        self.sent.setup = setup;
+        self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
+            validators: Validators { earlier: None, ..state.validators.clone() },
+            quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
+            collect_timeout_ms: settings.turn_ms,
+            limits: settings.policy_limits(),
+            policies,
+        })))
+    }
+
+    fn send_policies(&mut self, state: &State) -> bool {
+        let current = signing_policies(state);
+        self.sent.policies.retain(|digest| current.contains(digest));
+        for digest in current {
+            if self.sent.policies.contains(&digest) {
+                continue;
+            }
+            let Some(row) = state.policies.get(&digest) else { continue };
+            let Some(component) = state.components.get(&row.component) else { continue };
+            let policy = ToValidator::Policy { digest, component: component.to_vec(), config: row.config.clone() };
+            if !self.send(policy) {
+                return false;
+            }
+            self.sent.policies.insert(digest);
+        }
+        true
+    }
+
+    fn send_batches(&mut self, state: &State) -> bool {
+        self.sent.batches.retain(|(batch, _)| state.record_index.pending.contains(batch));
+        for batch in state.open_batches() {
+            if self.sent.batches.contains(&(batch.number, batch.attempt)) {
+                continue;
+            }
+            let Some(contents) = state.contents_to_judge(batch) else { continue };
+            let message = ToValidator::Batch(Box::new(Batch::clone(batch)), Box::new(contents));
+            if !self.send(message) {
+                return false;
+            }
+            self.sent.batches.insert((batch.number, batch.attempt));
+        }
+        true
+    }
+
+    fn send_seals(&mut self, state: &State) -> bool {
+        let from = self.sent.sealed;
+        if state.meta.records.sealed_at <= from {
+            return true;
+        }
+        let new_seals: Vec<(LogIndex, u64)> =
+            state.record_index.seals.range(LogIndex(from.0 + 1)..).map(|(at, n)| (*at, *n)).collect();
+        // Send only the last `MAX_SENT_SEALS` batches, and only if the state still has their records. The validator
+        // fetches the others from other validators.
+        for (at, number) in new_seals.iter().skip(new_seals.len().saturating_sub(MAX_SENT_SEALS)) {
+            let Some(batch) = state.batches.get(number).filter(|batch| !batch.records.is_empty()) else { continue };
+            if !self.send(ToValidator::Sealed(Box::new(Batch::clone(batch)))) {
+                return false;
+            }
+            self.sent.sealed = *at;
+        }
+        self.sent.sealed = state.meta.records.sealed_at;
+        true
+    }
+}
+
+fn signing_policies(state: &State) -> BTreeSet<Digest> {
+    state.policies.iter().filter(|(_, row)| row.slot == Slot::Signing).map(|(digest, _)| *digest).collect()
+}
