@@ -40,6 +40,7 @@ mod net;
 mod operator;
 mod payouts;
 mod real;
+mod records;
 mod services;
 mod supers;
 mod world;
@@ -57,7 +58,7 @@ pub const MS: Micros = 1_000;
 pub const S: Micros = 1_000_000;
 
 /// A deliberate bug, to show that the oracle detects it. `NoQuorum` has an effect only with the model of Raft, and the
-/// last three only with the real Raft.
+/// last three only with the real Raft. [`Scenario::Validators`] has `NoAbstention`, `NoRenewal` and `LocalRead`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum PlantedBug {
     /// No bug.
@@ -84,6 +85,10 @@ pub enum PlantedBug {
     LevelFive,
     /// The cluster stays at feature level 7, which knows neither cycles of an origin nor address families.
     LevelSeven,
+    /// A validator that has lost its disk signs every attempt.
+    NoAbstention,
+    /// The leader starts no new attempt for a validator that abstains.
+    NoRenewal,
     /// Disks confirm a sync without writing.
     LyingDisk,
     /// Linearizable reads return the local state.
@@ -115,13 +120,15 @@ pub enum Scenario {
     Keys,
     /// The network admits only invited followers. Some of them start without an invitation, or with a false one.
     Invitations,
+    /// Validators lose their disks while records wait. This cluster has no members and no rounds.
+    Validators,
     /// A short run with a fixed order of faults.
     Scripted(Script),
 }
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 23] = [
+    pub const FLAGS: [(&str, Self); 24] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -130,6 +137,7 @@ impl Scenario {
         ("--services", Self::Services),
         ("--keys", Self::Keys),
         ("--invitations", Self::Invitations),
+        ("--validators", Self::Validators),
         ("--blind-supers", Self::Scripted(Script::BlindSupers)),
         ("--two-families", Self::Scripted(Script::TwoFamilies)),
         ("--stopping-origin", Self::Scripted(Script::StoppingOrigin)),
@@ -201,6 +209,9 @@ pub struct RunResult {
 }
 
 pub fn run_seed(seed: u64, options: Options) -> RunResult {
+    if options.scenario == Scenario::Validators {
+        return records::run(seed, options);
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let _seeded = ::raft::seed(kernel::base::random::mix(seed ^ 0x6472_6177));
     runtime.expect("a runtime").block_on(async { World::new(seed, options).run().await })

@@ -14,8 +14,9 @@
 //! breaks services, their origin, the check and the supers' routes. `--keys` replaces the keys of followers and forges claims.
 //! `--invitations` admits only invited followers. Each [`sim::Script`] has an option too, such as `--blind-supers`.
 //! `--members` and `--supers` set the size of a script's cluster. `--listed` adds listed members to a script or to
-//! `--services`. `--payouts` adds payouts to any scenario, and `--without` takes one excuse out of the rules, such as
+//! `--services`. `--payouts` adds payouts to the rounds, and `--without` takes one excuse out of the rules, such as
 //! `--without patience`. `--long-rounds` runs a script with rounds of 15 minutes.
+//! `--validators` lets validators lose their disks while records wait.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -95,6 +96,10 @@ fn main() -> ExitCode {
     }
     if options.listed > 0 && !options.scenario.has_services() {
         eprintln!("`--listed` needs checks of services; add `--services` or a script, such as `--lone-fault`");
+        return ExitCode::from(2);
+    }
+    if options.scenario == Scenario::Validators && (options.closes_payouts || options.without.is_some()) {
+        eprintln!("`--validators` simulates no rounds; leave out `--payouts` and `--without`");
         return ExitCode::from(2);
     }
     match seed {
@@ -231,6 +236,7 @@ fn print_false_suspensions(total: &Total, options: Options) {
         | Scenario::Services
         | Scenario::Keys
         | Scenario::Invitations
+        | Scenario::Validators
         | Scenario::Scripted(_) => return,
     };
     let hours = hours_of(count("member rounds"), seconds);

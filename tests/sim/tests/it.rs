@@ -214,3 +214,28 @@ fn the_oracle_detects_a_deliberate_bug() {
     let mut violations = (0..10).filter_map(|seed| run_seed(seed, options).violation);
     assert!(violations.any(|violation| violation.contains("has a wrong state at entry")));
 }
+
+#[test]
+fn records_are_sealed_although_validators_lose_their_disks() {
+    for seed in 0..2 {
+        let result = run_seed(seed, Options { scenario: Scenario::Validators, ..Options::default() });
+        assert_eq!(result.violation, None);
+        assert_eq!(result.counts["batches sealed"], result.counts["records submitted"]);
+        for counter in ["disks lost while records wait", "attempts renewed", "second roots offered"] {
+            assert!(result.counts.get(counter) > Some(&3), "{counter}: {:#?}", result.counts);
+        }
+    }
+}
+
+#[test]
+fn a_lost_disk_needs_the_abstention_a_current_state_and_a_new_attempt() {
+    for (bug, expected) in [
+        (PlantedBug::NoAbstention, "signs two roots"),
+        (PlantedBug::LocalRead, "signs two roots"),
+        (PlantedBug::NoRenewal, "is not sealed"),
+    ] {
+        let options = Options { scenario: Scenario::Validators, bug, ..Options::default() };
+        let violation = (0..4).find_map(|seed| run_seed(seed, options).violation).unwrap_or_default();
+        assert!(violation.contains(expected), "{bug:?}: {violation}");
+    }
+}

@@ -338,6 +338,8 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &kernel::State) -> Repo
         | PlantedBug::LostFiles
         | PlantedBug::LevelFive
         | PlantedBug::LevelSeven
+        | PlantedBug::NoAbstention
+        | PlantedBug::NoRenewal
         | PlantedBug::LyingDisk
         | PlantedBug::LocalRead
         | PlantedBug::EarlyAnswer => {}
