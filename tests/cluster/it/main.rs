@@ -47,6 +47,7 @@ mod rules;
 mod service_tls;
 mod settings;
 mod spot_checks;
+mod stuck_records;
 mod super_faults;
 mod swaps;
 mod written_urls;

@@ -1,0 +1,41 @@
+//! Follows the advice of the alert about records that get no quorum.
+
+use cluster::kit::{Site, get, start_super, until};
+
+use crate::backup::seal_record;
+
+#[test]
+fn the_command_in_the_alert_retries_all_waiting_batches() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "[records]\nturn_ms = 300\nstuck_turns = 1\nhanded_out = 2\n");
+    let validators = ["validator-1", "validator-2"].map(|name| Site::of_validator(folder.path(), name, &site));
+    let [_first, second] = validators.each_ref().map(|validator| {
+        let running = validator.start();
+        site.add_validator(validator);
+        running
+    });
+    seal_record(&validators[0], "before");
+    let wait_until_sealed =
+        || until("all seals", || (get(&site.api, "/v1/validators")["pending_batches"] == 0).then_some(()));
+    wait_until_sealed();
+    second.kill();
+    for number in 0..3 {
+        std::fs::write(validators[0].folder.join("note.txt"), number.to_string()).unwrap();
+        validators[0].run_ok(&["record", "submit", "note.txt", "--wait", "ordered", "--config", "node.toml"]);
+    }
+    let hint = until("the alert", || {
+        let status = get(&site.api, "/v1/status");
+        let alert = status["alerts"].as_array()?.iter().find(|alert| alert["code"] == "batch_stuck")?;
+        alert["hint"].as_str().map(str::to_owned)
+    });
+    let follow_hint = || -> String {
+        let commands = hint.split('`').filter_map(|text| text.strip_prefix("pingward "));
+        commands.map(|command| site.run_ok(&command.split(' ').collect::<Vec<_>>())).collect()
+    };
+    let printed = follow_hint();
+    assert!(printed.contains("batches stuck") && printed.contains("retrying 3 batches"), "{printed}");
+
+    let _second = validators[1].start();
+    wait_until_sealed();
+    assert!(follow_hint().contains("nothing to retry"));
+}
