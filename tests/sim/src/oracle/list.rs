@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kernel::members::list::key_of;
 use kernel::members::list::sync::ListChange;
-use kernel::{Command, LogIndex, MemberNumber, Operation, Outcome};
+use kernel::{Command, LogIndex, MemberNumber, Operation, Outcome, Rejection};
 
 use crate::world::World;
 
@@ -26,6 +26,12 @@ impl World {
         let is_valid = match command.operation() {
             Some(Operation::ChangeList(change)) => {
                 self.follow_sync(change);
+                true
+            }
+            // Another sync was still in flight when this one was planned.
+            Some(Operation::SyncList(_)) if matches!(outcome.reply, Err(Rejection::Changed { .. })) => return,
+            Some(Operation::SyncList(sync)) => {
+                self.follow_sync(&sync.change);
                 true
             }
             Some(Operation::VerifyOwner { node, .. }) => {

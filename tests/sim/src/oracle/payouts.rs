@@ -76,7 +76,7 @@ impl World {
 
     fn check_closing(&mut self, name: &str, minimum: u64, outcome: &Outcome) {
         let oracle = &mut self.oracle;
-        let Ok(Reply::Payout { payout, is_new }) = &outcome.reply else {
+        let Ok(Reply::Payout { payout, is_new, .. }) = &outcome.reply else {
             return oracle.report_violation(format!("the payout {name} was refused: {:?}", outcome.reply));
         };
         let rows_of =
