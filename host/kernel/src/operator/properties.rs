@@ -162,6 +162,7 @@ impl Operation {
                 (Admin, Some(Validators), Assumed(any), Allowed, Undone, Nobody)
             }
             Self::RetryBatch(_) => (Admin, None, Assumed(any), Allowed, Undone, Nobody),
+            Self::RetryBatches => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Undone, Nobody),
             Self::StoreGroupChange { .. } => (Admin, None, Assumed(two), Allowed, Undone, Nobody),
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
                 (Admin, None, Assumed(four), Allowed, Undone, AdmitsSuper)
