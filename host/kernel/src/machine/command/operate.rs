@@ -237,7 +237,7 @@ pub enum Operation {
     #[n(17)]
     RetryBatch(#[n(0)] u64),
     /// Does the same for every unsealed batch. From feature level 8 on.
-    #[n(120)]
+    #[n(140)]
     RetryBatches,
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
