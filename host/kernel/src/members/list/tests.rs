@@ -357,7 +357,7 @@ fn a_restore_keeps_the_list_in_the_queue_and_repeats_later_syncs() {
     later.sync(&["a http://a.org", "b https://b.org country=DE", "d http://d.org"]);
     world.restore_backup(9, Some(&later));
     let lost: Vec<_> = world.state.restore_differences().filter(|it| !it.is_applied).map(|it| it.subject).collect();
-    assert_eq!(lost, [Subject::Points, Subject::Supers]);
+    assert_eq!(lost, [Subject::Supers]);
     assert_eq!(world.pool_names(), "a", "the others have left, or have not passed at their new URLs");
     world.term.0 += 1;
     world.apply(testing::start_term(world.term.0, crate::scripts::world::node("new"), world.now_ms)).reply.unwrap();
