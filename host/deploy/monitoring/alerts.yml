@@ -347,7 +347,7 @@ groups:
           severity: critical
         annotations:
           summary: "A batch of records does not get enough signatures, although a quorum is connected."
-          description: "`pingward validators list` shows why. Correct it, then `pingward record retry BATCH`."
+          description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
       - alert: PingwardStatementRefused
         expr: |-
           max by (cluster) (pingward_statement_problems{kind="refused"}) > 0
@@ -390,6 +390,16 @@ groups:
         annotations:
           summary: "At the present rate, `history.max_bytes` of {{ $labels.instance }} holds fewer rounds than a payout period, a statement or an audit needs."
           description: "`pingward status` on that super names a sufficient value; see How far history reaches (storage.md#how-far-history-reaches)."
+      - alert: PingwardBackupOld
+        expr: |-
+          min by (cluster) (pingward_backup_age_seconds) > 26 * 3600 or max by (cluster) (pingward_has_backup) == 0
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last backup is more than 26 hours old, or there was none since the cluster was created or restored."
+          description: "Run `pingward cluster backup FILE`, and check the timer of the daily backup (production.md#5-backups)."
   - name: pingward-follower
     rules:
       - alert: PingwardFollowerNotAttached

@@ -154,6 +154,7 @@ def start_cluster(lab):
     # A change of the set makes the validator read the directory again, so it connects to the new supers at once.
     lab.operate("validators", "add", lab.peer("validator-1"), "--name", "validator-1")
     lab.operate("record", "submit", FOLDER / "prometheus.yml", node="follower-1")
+    lab.operate("cluster", "backup", lab.folder / "lab.backup")
     claim = ["claim", "--key", lab.folder / "follower-1/node.key", "--amount", "all"]
     lab.until(lambda: lab.run(*claim, "--api", f"http://{lab.address('super-1')}"))
     stage = ["policy", "stage", "ban", BAN_POLICY, "--wait", "--node-config", lab.folder / "super-1/node.toml"]
