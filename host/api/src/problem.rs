@@ -124,13 +124,25 @@ impl Problem {
         }
     }
 
+    /// The HTTP status of the problem's code.
+    pub fn status(&self) -> StatusCode {
+        StatusCode::from_u16(self.code.row().status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+
     /// The HTTP response. `instance` is the request's id, if known.
     pub fn response(self, instance: Option<&str>) -> Response {
-        let status = StatusCode::from_u16(self.code.row().status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = (status, Json(self.view(instance))).into_response();
+        let status = self.status();
+        self.response_with(status, instance)
+    }
+
+    /// Like [`Self::response`], with any status.
+    pub fn response_with(self, status: StatusCode, instance: Option<&str>) -> Response {
+        let mut view = self.view(instance);
+        view.status = status.as_u16();
+        let mut response = (status, Json(view)).into_response();
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-        if status == StatusCode::UNAUTHORIZED {
+        if self.status() == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"pingward\""));
         }
         if [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&status) {

@@ -5,6 +5,7 @@ mod body;
 mod change;
 mod connection;
 mod key;
+mod password;
 mod response;
 mod signed;
 pub(crate) mod tls;
@@ -21,7 +22,8 @@ pub use change::is_outcome_unknown;
 use change::no_answer;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
-use http::{Method, Response, StatusCode, Uri};
+use http::uri::Authority;
+use http::{HeaderValue, Method, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use kernel::base::format::exact_duration;
@@ -29,6 +31,8 @@ use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
 use key::ReaderKey;
 pub(crate) use key::key_token;
+use password::basic_authorization;
+pub use password::without_password;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
 use rest::input::NOTE_HEADER;
@@ -67,6 +71,8 @@ pub type TaggedAnswer = (Value, Option<String>);
 pub struct ApiClient {
     target: Target,
     tls: Tls,
+    /// The header `Authorization` for a proxy.
+    proxy_password: Option<HeaderValue>,
     token: Option<Token>,
     key: Option<ReaderKey>,
     read_level: Option<&'static str>,
@@ -94,9 +100,10 @@ impl Target {
 
 impl ApiClient {
     /// Creates a client over TCP, or over TLS for `https://`. `http://` may be left out. The URL may have a path, under
-    /// which a proxy serves the API.
+    /// which a proxy serves the API, and the user and password for that proxy.
     pub fn url(url: &str) -> Result<Self, Failure> {
-        let wrong = |why: &str| Failure::usage(format!("--api {url}: {why}"), format!("write it as {DEFAULT_URL}"));
+        let shown = without_password(url);
+        let wrong = |why: &str| Failure::usage(format!("--api {shown}: {why}"), format!("write it as {DEFAULT_URL}"));
         let full = if url.contains("://") { url.to_string() } else { format!("http://{url}") };
         let uri: Uri = full.parse().map_err(|_| wrong("this is not a URL"))?;
         let (is_tls, default_port) = match uri.scheme_str() {
@@ -104,12 +111,18 @@ impl ApiClient {
             Some("https") => (true, HTTPS_PORT),
             Some(_) | None => return Err(wrong("only http:// and https:// are supported")),
         };
+        let proxy_password = basic_authorization(&uri);
+        let has_invalid_port = uri.port().is_none() && uri.authority().map(Authority::as_str) != uri.host();
+        if url.contains('@') && proxy_password.is_none() && has_invalid_port {
+            return Err(wrong("in a password, write / as %2F, ? as %3F and # as %23"));
+        }
         let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(|| wrong("the host is missing"))?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
         let prefix = uri.path().trim_end_matches('/').to_string();
         Ok(Self {
             target: Target::Tcp { is_tls, host, port: uri.port_u16().unwrap_or(default_port), prefix },
             tls: Tls::default(),
+            proxy_password,
             token: None,
             key: None,
             read_level: None,
@@ -123,7 +136,14 @@ impl ApiClient {
 
     /// Creates a client over the node's admin socket.
     pub fn socket(path: &Path) -> Self {
-        Self { target: Target::Unix(path.into()), tls: Tls::default(), token: None, key: None, read_level: None }
+        Self {
+            target: Target::Unix(path.into()),
+            tls: Tls::default(),
+            proxy_password: None,
+            token: None,
+            key: None,
+            read_level: None,
+        }
     }
 
     pub(crate) fn authorized(self, token: Option<Token>) -> Self {
@@ -263,6 +283,11 @@ impl ApiClient {
         Box::pin(async move {
             self.change(Method::POST, route, RequestBody::new("application/octet-stream", bytes), UPLOAD_TIMEOUT).await
         })
+    }
+
+    /// Sends a POST without a body, and never repeats it.
+    pub(crate) async fn post_once(&self, route: &str, time_limit: Duration) -> Result<Value, Failure> {
+        Box::pin(self.request_json(Method::POST, route, None, time_limit)).await
     }
 
     async fn request_json(

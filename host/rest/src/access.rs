@@ -10,6 +10,7 @@
 mod admin_token;
 mod cross_site;
 pub(crate) mod guard;
+pub(crate) mod token_headers;
 pub(crate) mod whoami;
 
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use std::sync::Arc;
 use api::key_token::{self, KeyToken};
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath};
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, header};
 use config::Role;
 use kernel::base::format::format_duration;
 use kernel::operator::names::{NamedOperator, OperatorRole};
@@ -30,6 +31,8 @@ use crate::idempotency::IdempotencyKey;
 use crate::input::ReadLevel;
 pub use admin_token::{AdminAuth, TokenError, generate_token};
 pub use cross_site::reject_cross_site;
+pub use token_headers::TOKEN_HEADER;
+use token_headers::read_token;
 
 /// The routes that report on this process. They never ask the leader, so that operators can watch a group that has none.
 const LOCAL_ROUTES: [&str; 4] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics"];
@@ -124,7 +127,7 @@ impl OperatorAuth {
     }
 
     pub(crate) async fn by_token(app: &App, headers: &HeaderMap, level: ReadLevel) -> Result<Option<Self>, Problem> {
-        let Some(token) = bearer(headers)?.filter(|token| !token.starts_with(key_token::PREFIX)) else {
+        let Some(token) = read_token(headers)?.filter(|token| !token.starts_with(key_token::PREFIX)) else {
             return Ok(None);
         };
         Self::by_digest(app, Digest::of(token.as_bytes()), level).await.map(Some)
@@ -214,23 +217,13 @@ fn token_level(parts: &Parts) -> ReadLevel {
 }
 
 async fn verify_key_token(app: &App, headers: &HeaderMap) -> Result<Option<KeyToken>, Problem> {
-    let Some(token) = bearer(headers)? else { return Ok(None) };
+    let Some(token) = read_token(headers)? else { return Ok(None) };
     if app.context.role != Role::Super {
         return Err(Problem::new(Code::BadToken, "only supers accept key tokens").hint("ask a super of the cluster"));
     }
     let directory = Arc::clone(&app.context.part).directory(app).await?;
     let directory = directory.ok_or_else(|| Problem::of(Code::ClusterNotCreated))?;
     KeyToken::verify(token, &directory.cluster, directory.time_ms).map(Some)
-}
-
-fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
-    let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
-    match value.to_str().unwrap_or_default().split_once(' ') {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") && !token.trim().is_empty() => {
-            Ok(Some(token.trim()))
-        }
-        _ => Err(Problem::new(Code::BadToken, "the Authorization header must be `Bearer` and a token")),
-    }
 }
 
 /// Only the holder of the token gets this error, so it may name the operator.
@@ -264,24 +257,4 @@ fn unknown_token(app: &App) -> Problem {
         ),
     };
     Problem::new(Code::BadToken, detail).hint(hint)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_bearer_token_is_read() {
-        let read = |value: &str| {
-            let headers = HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]);
-            bearer(&headers).map(|token| token.map(String::from)).map_err(|problem| problem.code)
-        };
-        assert_eq!(bearer(&HeaderMap::new()), Ok(None));
-        for right in ["Bearer abc", "bearer  abc "] {
-            assert_eq!(read(right), Ok(Some("abc".to_owned())), "{right}");
-        }
-        for wrong in ["Basic abc", "abc", "Bearer ", "Bearer", ""] {
-            assert_eq!(read(wrong), Err(Code::BadToken), "{wrong}");
-        }
-    }
 }

@@ -28,7 +28,7 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
     let layer = CorsLayer::new()
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::HEAD])
-        // Libraries add some of these headers to every request. The Authorization header is not among them.
+        // Libraries add some of these headers to every request. The headers with a token are not among them.
         .allow_headers([
             header::CACHE_CONTROL,
             header::CONTENT_TYPE,

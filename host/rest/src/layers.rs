@@ -12,7 +12,7 @@ use api::problem::{Code, Problem};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
-use axum::http::{HeaderName, HeaderValue, Method, header};
+use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::format::hex;
@@ -21,6 +21,7 @@ use net::tasks::panic_text;
 use tower_http::catch_panic::CatchPanicLayer;
 
 use super::access::reject_cross_site;
+use super::access::token_headers::leaves_authorization_to_proxy;
 use super::capacity::RequestPermit;
 use super::compression;
 use super::unsent::Client;
@@ -73,6 +74,7 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
     let matched = request.extensions().get::<MatchedPath>().cloned();
     let route = matched.as_ref().map_or("none", MatchedPath::as_str);
     let client = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(client)| client.ip());
+    let may_have_password = leaves_authorization_to_proxy(request.headers());
     compression::adapt_request(&mut request);
     let mut response = next.run(request).await;
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
@@ -88,7 +90,11 @@ async fn track_request(State(context): State<Arc<Context>>, mut request: Request
         }
         // The new response has none of the old headers. Only Allow is needed, which the router has set.
         let allow = response.headers_mut().remove(header::ALLOW);
-        response = problem.response(Some(&id));
+        response = match problem.status() {
+            // After a 401, a browser would forget the password of the proxy.
+            StatusCode::UNAUTHORIZED if may_have_password => problem.response_with(StatusCode::FORBIDDEN, Some(&id)),
+            _ => problem.response(Some(&id)),
+        };
         if let Some(allow) = allow {
             response.headers_mut().insert(header::ALLOW, allow);
         }

@@ -4,6 +4,7 @@ mod access;
 mod checks;
 mod history;
 mod owners;
+mod proxy;
 mod tab;
 mod visitors;
 
@@ -131,7 +132,7 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
     tab.sign_in(&admin_token(data_dir));
     tab.see(".identity", "admin token");
     tab.wait_for("sessionStorage.length === 1 && localStorage.length === 0 && !document.cookie");
-    tab.assert_no_problems(&["status of 401"]);
+    tab.assert_no_problems(&["status of 403"]);
 
     tab.click("button", "Stage…");
     tab.click("dialog button", "Edit as JSON");

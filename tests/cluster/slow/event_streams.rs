@@ -54,14 +54,14 @@ fn wait_for_value(reader: &mut BufReader<TcpStream>, connection: &mut Connection
 }
 
 /// Writes a config with the defaults of Debian's package. Only paths and the way in which the process runs differ.
-fn write_nginx_config(folder: &Path, address: &str, api: &str) -> PathBuf {
+pub fn write_nginx_config(folder: &Path, address: &str, location: &str) -> PathBuf {
     let temporary: String = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|kind| format!("{kind}_temp_path {};\n", folder.join(kind).display()))
         .concat();
     let text = format!(
         "daemon off;\nmaster_process off;\npid {folder}/nginx.pid;\nerror_log {folder}/error.log;\nevents {{}}\n\
          http {{\naccess_log off;\n{temporary}sendfile on;\ntcp_nopush on;\ngzip on;\n\
-         server {{ listen {address}; location / {{ proxy_pass {api}; }} }}\n}}\n",
+         server {{ listen {address}; location / {{ {location} }} }}\n}}\n",
         folder = folder.display()
     );
     let file = folder.join("nginx.conf");
@@ -79,7 +79,7 @@ fn events_pass_nginx_at_once_and_survive_its_restart() {
     let (site, _node) = start_super(folder.path(), "");
     wait_for_round(&site.api, 1);
     let address = free_address().to_string();
-    let config = write_nginx_config(folder.path(), &address, &site.api);
+    let config = write_nginx_config(folder.path(), &address, &format!("proxy_pass {};", site.api));
     let start = || {
         let mut command = Command::new(&nginx);
         command.arg("-p").arg(folder.path()).arg("-c").arg(&config);

@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::Once;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, WWW_AUTHENTICATE};
 use http::{HeaderName, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
+use rest::access::TOKEN_HEADER;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
@@ -42,8 +43,7 @@ impl ApiClient {
     ) -> Result<Response<Incoming>, Failure> {
         loop {
             let response = self.send_with_token(&method, route, body.as_ref(), headers).await?;
-            let is_refused = response.status() == StatusCode::UNAUTHORIZED;
-            if !is_refused || !self.token.as_ref().is_some_and(|token| token.secret().renew()) {
+            if !asks_for_token(&response) || !self.token.as_ref().is_some_and(|token| token.secret().renew()) {
                 return Ok(response);
             }
             tracing::info!("the token was refused; using the new one in its file");
@@ -70,7 +70,7 @@ impl ApiClient {
         let mut refused = None;
         for token in std::iter::once(first).chain(second) {
             let response = self.send_once(method.clone(), route, body.cloned(), headers, token).await?;
-            if response.status() != StatusCode::UNAUTHORIZED {
+            if !asks_for_token(&response) {
                 return Ok(response);
             }
             // The answer to the token says more than the answer to its absence.
@@ -98,7 +98,9 @@ impl ApiClient {
         for (name, value) in headers {
             request = request.header(name, *value);
         }
-        if let Some(token) = token {
+        if let Some(password) = &self.proxy_password {
+            request = request.header(AUTHORIZATION, password).header(TOKEN_HEADER, token.unwrap_or_default());
+        } else if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
         let bytes = match body {
@@ -184,6 +186,13 @@ impl ApiClient {
         };
         Failure::new(format!("cannot reach {}: {error}", self.address()), hint).with("cause", "unreachable")
     }
+}
+
+/// A node answers 403 in place of 401 if the request has the password of a proxy.
+fn asks_for_token(response: &Response<Incoming>) -> bool {
+    let status = response.status();
+    status == StatusCode::UNAUTHORIZED
+        || status == StatusCode::FORBIDDEN && response.headers().contains_key(WWW_AUTHENTICATE)
 }
 
 /// Whether a connection between these addresses stays on this machine.

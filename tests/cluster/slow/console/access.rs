@@ -96,7 +96,7 @@ fn switch_to(tab: &mut Tab, token: &str) {
     tab.click("header button", "Sign out");
     tab.sign_in(token);
     // A read of several steps can continue after the sign-out.
-    tab.assert_no_problems(&["status of 401"]);
+    tab.assert_no_problems(&["status of 403"]);
 }
 
 fn a_download_sends_the_token(tab: &mut Tab, network: &Network, key: &str, folder: &Path) {
@@ -194,7 +194,7 @@ fn an_operator_expels_and_is_revoked(tab: &mut Tab, network: &Network) {
     network.run("operators revoke otto");
     tab.see(".sign-in [role=alert]", "revoked");
     tab.wait_for("sessionStorage.length === 0 && !document.querySelector('table')");
-    tab.assert_no_problems(&["status of 401", "net::ERR_"]);
+    tab.assert_no_problems(&["status of 403", "net::ERR_"]);
 }
 
 /// Confirms the open dialog, and returns the secret that it shows. No request may have contained that.

@@ -38,10 +38,12 @@ async fn changes_without_a_token_are_rejected() {
         assert_eq!((none.code().as_str(), none.status), ("no_token", StatusCode::UNAUTHORIZED), "{path}");
         assert!(none.headers.contains_key("www-authenticate"));
         let almost = TOKEN.replace("aa", "ab");
-        for wrong in ["Bearer", "Bearer x", &format!("Basic {TOKEN}"), &format!("Bearer {almost}")] {
+        for wrong in ["Bearer", "Bearer x", &format!("Bearer {almost}")] {
             let answer = rig.ask(request(Some(wrong))).await;
             assert_eq!((answer.code().as_str(), answer.status), ("bad_token", StatusCode::UNAUTHORIZED), "{wrong}");
         }
+        let of_proxy = rig.ask(request(Some(&format!("Basic {TOKEN}")))).await;
+        assert_eq!((of_proxy.code().as_str(), of_proxy.status), ("no_token", StatusCode::FORBIDDEN), "{path}");
         let mut cross = request(Some(&format!("Bearer {TOKEN}")));
         cross.headers_mut().insert("sec-fetch-site", "cross-site".parse().unwrap());
         assert_eq!(rig.ask(cross).await.code(), "cross_site");

@@ -4,6 +4,8 @@ import { createSavedStore, createStore } from "./store.js";
 
 /** The node's root, including the path prefix of a proxy. */
 export const ROOT = new URL("../../", import.meta.url);
+// A bookmark may contain the password of a proxy, and `fetch` refuses such URLs.
+Object.assign(ROOT, { username: "", password: "" });
 /** Longer than the node's own timeout, whose error says more. */
 const TIMEOUT_MS = 35_000;
 
@@ -26,7 +28,8 @@ export async function request(path, { bearer = token.get(), headers, timeoutMs =
   const response = await fetch(new URL(path, ROOT), {
     signal: AbortSignal.timeout(timeoutMs),
     ...options,
-    headers: { ...headers, ...(bearer && { authorization: `Bearer ${bearer}` }) },
+    // The browser may need the header Authorization for the password of a proxy.
+    headers: { ...headers, "pingward-token": bearer },
   }).catch(() => {
     throw new Problem(unreachable("The server does not answer"));
   });
