@@ -212,7 +212,7 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
         (HostReason::WrongClock, "`pingward status` on that super shows which time is wrong"),
         (HostReason::Inconclusive, "check the load of that super's uplink, and its clock"),
         (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
-        (HostReason::NoAuthorities, "install `ca-certificates` on that super, or restart it with SSL_CERT_FILE"),
+        (HostReason::NoAuthorities, "install `ca-certificates` on that super, or correct its SSL_CERT_FILE"),
         (
             HostReason::NoSecret,
             "set `checks.secret_file` on that super, and reload it; `pingward doctor` there tests the file",

@@ -120,8 +120,7 @@ impl Report {
             Some("--name sets the name for this command, and `service.name` sets it for a follower".into())
         } else if reason.is_some_and(HostReason::lacks_authority) {
             Some(
-                "add a private authority to the system's authorities, here and on the supers. SSL_CERT_FILE replaces them \
-                 all, so that file also needs the public ones"
+                "add a private authority to the system's authorities or to SSL_CERT_FILE, here and on the supers"
                     .into(),
             )
         } else if let Some(target) = reply.and_then(redirect_target) {
