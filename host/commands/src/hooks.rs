@@ -9,6 +9,7 @@ mod command;
 mod message;
 mod queue;
 mod text;
+pub(crate) mod trial;
 mod webhook;
 
 use std::fmt;

@@ -26,6 +26,7 @@ mod directory;
 mod event_stream;
 mod events;
 mod health;
+pub mod hook_test;
 pub mod idempotency;
 pub mod input;
 pub mod layers;

@@ -16,6 +16,7 @@ use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible, run_until};
 use rest::bus::Events;
+use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
 use rest::{Context, Part};
@@ -46,6 +47,8 @@ pub struct Options {
     pub restart: Option<CancellationToken>,
     /// Receives the notifications of a super or follower.
     pub notifications: Option<Sink>,
+    /// Tests the hooks that receive these notifications.
+    pub hook_test: Option<HookTest>,
     /// Whether [`run`](crate::run) reloads the config file when it changes.
     pub watches_config: bool,
     /// The admin token of a node without a data folder.
@@ -168,7 +171,8 @@ impl Base {
         let routes = rest::create_routers(Arc::clone(context), admin).allow_origins(&self.config.allowed_origins);
         let socket = folder.map(|folder| rest::admin_socket::bind_socket(folder)).transpose()?;
         if let Some(socket) = socket {
-            let served = socket.serve(routes.socket.clone(), self.tasks.draining());
+            let router = hook_test::add_route(routes.socket.clone(), self.options.hook_test.clone());
+            let served = socket.serve(router, self.tasks.draining());
             self.tasks.spawn("the admin socket", infallible(served));
         }
         self.startup_router.set_routes(routes);

@@ -31,6 +31,7 @@ mod explain;
 mod followers;
 mod formats;
 mod history_reach;
+mod hook_test;
 mod joining;
 mod languages;
 mod listed;

@@ -4,16 +4,15 @@ mod watch;
 
 use std::path::{Path, PathBuf};
 
-use api::notify::{Kind, Notification};
 use clap::{Args, Subcommand};
 use config::{self, NotifyConfig, WebhookUrl};
-use net::cluster_time::system_time_ms;
+use rest::hook_test::HookReport;
 use serde_json::json;
 
+use crate::block_on;
 use crate::failure::Failure;
-use crate::hooks::{Hook, Message};
+use crate::hooks::trial;
 use crate::options::output::OutputOptions;
-use crate::{block_on, super_url};
 
 /// Test notifications, or watch your nodes from another machine
 #[derive(Debug, Subcommand)]
@@ -29,7 +28,7 @@ impl Notify {
 
     async fn execute(self) -> Result<(), Failure> {
         match self {
-            Self::Test(test) => test.run().await,
+            Self::Test(test) => Box::pin(test.run()).await,
             Self::Watch(watch) => Box::pin(watch.run()).await,
         }
     }
@@ -73,7 +72,7 @@ impl HookOptions {
   pingward notify test --config follower-1/node.toml
   pingward notify test -- ./page.sh night")]
 pub struct Test {
-    /// Use the hooks in this node's config file
+    /// Test this node's hooks; if the node runs, it sends the test itself
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
@@ -84,24 +83,37 @@ pub struct Test {
 
 impl Test {
     async fn run(self) -> Result<(), Failure> {
-        let hooks = Hook::all(&self.hooks.load(self.config.as_deref())?);
-        if hooks.is_empty() {
-            let hint = "use --config FILE with notify.webhook or notify.command in it, --webhook URL, or -- PROGRAM";
+        let hooks = self.hooks.load(self.config.as_deref())?;
+        let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
+        let of_node = match &config {
+            // A node runs only its own hooks, never those of the options.
+            Some(config) if config.notify == hooks => trial::ask_node(config).await?,
+            _ => None,
+        };
+        let by_node = of_node.is_some();
+        let HookReport { delivered, errors, needs_restart } = match of_node {
+            Some(report) => report,
+            None => trial::send(&hooks, config.as_ref()).await,
+        };
+        if needs_restart {
+            let message = "[notify] in the config file has changed since the node started";
+            return Err(Failure::new(message, "restart the node, and test again"));
+        }
+        if delivered.is_empty() && errors.is_empty() {
+            let hint = if by_node {
+                "set notify.webhook or notify.command, and restart the node"
+            } else {
+                "use --config FILE with notify.webhook or notify.command in it, --webhook URL, or -- PROGRAM"
+            };
             return Err(Failure::usage("there is no hook to test", hint));
         }
-        let test = Notification::new(Kind::Test, system_time_ms(), "this is a test; notifications arrive here");
-        let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
-        let url = config.and_then(|config| super_url::stored(&config).into_iter().next().or(config.public_url));
-        let message = Message { notifications: vec![test.linked_to(url.as_deref())], ..Message::default() };
-        let (mut delivered, mut errors) = (Vec::new(), Vec::new());
-        for hook in hooks {
-            match hook.deliver(&message).await {
-                Ok(()) => delivered.push(hook.to_string()),
-                Err(error) => errors.push(format!("{hook}: {}", error.message)),
-            }
+        let sender = if by_node { " by the running node" } else { "" };
+        let lines: String = delivered.iter().map(|hook| format!("delivered to the {hook}{sender}\n")).collect();
+        self.output.print(&json!({ "delivered": delivered, "by_node": by_node }), |_| lines)?;
+        if errors.is_empty() {
+            return Ok(());
         }
-        let lines: String = delivered.iter().map(|hook| format!("delivered to the {hook}\n")).collect();
-        self.output.print(&json!({ "delivered": delivered }), |_| lines)?;
-        if errors.is_empty() { Ok(()) } else { Err(Failure::plain(errors.join("\n"))) }
+        let hint = by_node.then(|| "the running node sent the test, so a command's own errors are in its log".into());
+        Err(Failure { hint, ..Failure::plain(errors.join("\n")) })
     }
 }

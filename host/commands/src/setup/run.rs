@@ -8,7 +8,7 @@ use config::{self, Config};
 use server::{Options, PermanentFailure};
 
 use crate::failure::Failure;
-use crate::hooks::Notifier;
+use crate::hooks::{Notifier, trial};
 use crate::options::logs::Logs;
 use crate::program::Program;
 
@@ -63,7 +63,8 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
     let ended = runtime.block_on(async {
         let notifier = Notifier::start(&config.notify);
-        let ended = (program.run_node)(config, Options { notifications: notifier.sink(), ..options }).await;
+        let hook_test = Some(trial::for_node(&config));
+        let ended = (program.run_node)(config, Options { notifications: notifier.sink(), hook_test, ..options }).await;
         notifier.finish().await;
         ended
     });
