@@ -1,9 +1,9 @@
 //! openraft's calls to one replica.
 
+use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::{self, Stream, StreamExt as _};
@@ -28,6 +28,8 @@ use crate::types::{RaftVote, Snapshot, Types};
 
 /// An append without an answer for this time is considered lost. The time allows for a slow disk on the other side.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// An append gets a second more for each of these. Otherwise a slow link would never deliver a large entry.
+const BYTES_PER_SECOND: usize = 128 << 10;
 
 type AppendStream = BoxStream<'static, AppendEntriesRequest<Types>>;
 type AnswerStream<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
@@ -191,11 +193,11 @@ impl RaftNetworkV2<Types> for Peer {
     }
 }
 
-/// The numbers of appends sent and answers received in one stream, shared between [`Requests`] and [`Answers`].
+/// The appends in flight in one stream, shared between [`Requests`] and [`Answers`].
 #[derive(Debug, Default)]
 struct Flow {
-    sent: AtomicU64,
-    answered: AtomicU64,
+    /// The bytes of each append without an answer, oldest first.
+    unanswered: parking_lot::Mutex<VecDeque<usize>>,
     /// Wakes [`Answers`] when an append was sent, or when an entry was invalid.
     sent_notify: Notify,
     /// Why an entry could not be encoded. No more appends are sent after that.
@@ -203,8 +205,10 @@ struct Flow {
 }
 
 impl Flow {
-    fn is_waiting(&self) -> bool {
-        self.sent.load(Ordering::Acquire) > self.answered.load(Ordering::Acquire)
+    /// The time limit for the next answer; `None` if no answer is due.
+    fn answer_within(&self) -> Option<Duration> {
+        let bytes = *self.unanswered.lock().front()?;
+        Some(ANSWER_WITHIN + Duration::from_secs((bytes / BYTES_PER_SECOND) as u64))
     }
 }
 
@@ -232,7 +236,7 @@ impl Stream for Requests {
         let written = written.map(|append| append.map(|append| pb::Append { introduction, ..append }));
         std::task::Poll::Ready(match written {
             Some(Ok(append)) => {
-                this.flow.sent.fetch_add(1, Ordering::AcqRel);
+                this.flow.unanswered.lock().push_back(append.entries.iter().map(Vec::len).sum());
                 this.flow.sent_notify.notify_one();
                 Some(append)
             }
@@ -261,10 +265,10 @@ impl Answers<'_> {
     /// The next answer; `None` at the end.
     async fn next(&mut self) -> Option<Result<AppendResult<Types>, RPCError<Types>>> {
         let message = loop {
-            if self.flow.is_waiting() {
-                match timeout(ANSWER_WITHIN, self.answers.message()).await {
+            if let Some(within) = self.flow.answer_within() {
+                match timeout(within, self.answers.message()).await {
                     Ok(message) => break message,
-                    Err(_) => return Some(Err(self.peer.timeout_error(RPCTypes::AppendEntries, ANSWER_WITHIN))),
+                    Err(_) => return Some(Err(self.peer.timeout_error(RPCTypes::AppendEntries, within))),
                 }
             }
             // No answer is due, so there is no time limit until the next append is sent.
@@ -276,7 +280,7 @@ impl Answers<'_> {
         };
         match message {
             Ok(Some(answer)) => {
-                self.flow.answered.fetch_add(1, Ordering::AcqRel);
+                self.flow.unanswered.lock().pop_front();
                 Some(self.read(answer))
             }
             Ok(None) => self.invalid_entry_error().map(Err),
@@ -303,5 +307,20 @@ impl Answers<'_> {
     fn invalid_entry_error(&self) -> Option<RPCError<Types>> {
         let invalid_entry = self.flow.invalid_entry.lock();
         invalid_entry.as_ref().map(|error| RPCError::Unreachable(Unreachable::new(error)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_append_gets_more_time() {
+        let flow = Flow::default();
+        assert_eq!(flow.answer_within(), None);
+        flow.unanswered.lock().extend([100, 10 << 20]);
+        assert_eq!(flow.answer_within(), Some(ANSWER_WITHIN));
+        flow.unanswered.lock().pop_front();
+        assert_eq!(flow.answer_within(), Some(Duration::from_secs(85)));
     }
 }
