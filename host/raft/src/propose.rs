@@ -31,6 +31,8 @@ use crate::network::CallError;
 use crate::runtime;
 use crate::types::{Proposal, RaftPlace, Types};
 
+mod leader_call;
+
 /// Time limit for an answer: long enough for an election and a slow disk, short enough for a user who waits.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two attempts while no leader is known. A change of leader ends the pause early.
@@ -200,7 +202,9 @@ impl Inner {
                 }
             }
             let count = bytes.len();
-            let called = self.calls.forward(core.route(leader), &replica, bytes, deadline).await;
+            let call = Box::pin(self.calls.forward(core.route(leader), &replica, bytes, deadline));
+            // A leader that has transferred its leadership still answers, and only its answer has the outcome.
+            let called = self.call_leader(core.route(leader), &replica, self.timing.election_min, call).await;
             match called {
                 Ok(LeaderAnswer::Answer(answers)) => attempts.extend(answers.into_iter().map(Attempt::Done)),
                 Ok(LeaderAnswer::NotLeader(leader)) => attempts.extend((0..count).map(|_| Attempt::NotLeader(leader))),
@@ -287,7 +291,8 @@ impl Inner {
             let read_index = match known_leader.take() {
                 Some(leader) if leader != core.id => match core.replica(leader) {
                     Some(replica) => {
-                        let called = self.calls.read_index(core.route(leader), &replica, deadline).await;
+                        let call = Box::pin(self.calls.read_index(core.route(leader), &replica, deadline));
+                        let called = self.call_leader(core.route(leader), &replica, Duration::ZERO, call).await;
                         called.unwrap_or_else(|error| {
                             tracing::debug!(%error, "the leader did not return a read index");
                             LeaderAnswer::NotLeader(None)

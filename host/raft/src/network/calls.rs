@@ -101,6 +101,16 @@ impl Calls {
         &self.inner.dialer
     }
 
+    /// Opens the connection to a replica, unless it is open.
+    pub(crate) async fn connect(&self, route: Route, to: &Replica) -> Result<(), CallError> {
+        self.channel(ChannelKey::of(route, to), to).await.map(drop)
+    }
+
+    /// Lets the next call to a replica open a new connection.
+    pub(crate) fn disconnect(&self, route: Route, to: &Replica) {
+        self.inner.channels.lock().remove(&ChannelKey::of(route, to));
+    }
+
     /// Forwards commands to the leader.
     pub(crate) async fn forward(
         &self,

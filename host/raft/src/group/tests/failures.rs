@@ -110,6 +110,23 @@ async fn a_read_neither_joins_an_earlier_one_nor_waits_for_its_failed_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn requests_wait_for_a_silent_leader_only_until_the_election() {
+    let (network, nodes) = group(3).await;
+    let group = &nodes[1].group;
+    in_time(group.propose(join(0))).await.unwrap().unwrap();
+    network.set_delay(nodes[0].key(), Duration::from_secs(60));
+    let elected = async {
+        leader(&nodes[1..]).await;
+        tokio::time::Instant::now()
+    };
+    let (read, written, elected) =
+        tokio::join!(in_time(group.linearizable()), in_time(group.propose(join(1))), elected);
+    assert!(elected.elapsed() < Duration::from_millis(500), "{:?}", elected.elapsed());
+    read.unwrap();
+    assert_eq!(written, Err(GroupError::Unknown), "the silent leader may have the command");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_stops_transfers_leadership() {
     let (network, mut nodes) = group(3).await;
     in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
