@@ -214,7 +214,7 @@ impl NodeView {
         let settled_rtt = (hot.rtt_us != 0).then_some(hot.rtt_us);
         let facts = state.facts_of(member);
         // A member has neither an address nor a version until its first hello.
-        let has_said_hello = profile.port != 0;
+        let has_said_hello = member.has_said_hello();
         let shows_source = observation.shows_addresses && has_said_hello;
         Self {
             node: node.to_string(),

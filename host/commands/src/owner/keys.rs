@@ -230,7 +230,7 @@ fn takeover_text(answer: &Ownership, file: &Path) -> String {
     format!(
         "{} {}\nit then leaves its list, and must answer pings; on its server, at once:\n  1. write a follower's config with \
          `{}`\n  2. move {} over its node.key, with the same owner and mode 600\n  3. start the follower, and check it \
-         with `{}`\n",
+         with `{}`; it waits until its key applies\n",
         name(answer),
         new_key_text(answer),
         renaming::hint("pingward join TOKEN --no-run"),

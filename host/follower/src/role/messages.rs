@@ -67,9 +67,11 @@ pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
              automatically"
                 .into(),
         ),
-        HelloRejection::SlowDown { .. } => {
-            ("too many nodes join in this round".into(), "wait: the node retries automatically".into())
-        }
+        HelloRejection::SlowDown { .. } => (
+            "the node must wait for the next round: its new key applies only then, or this round has too many joins"
+                .into(),
+            "wait: the node retries automatically".into(),
+        ),
         HelloRejection::WrongRole => (
             "this node's key belongs to a super or a validator".into(),
             "a key has one role: name another file in node.key_file; the next start creates it".into(),

@@ -87,6 +87,11 @@ impl Member {
         self.profile.summary().is_listed
     }
 
+    /// Whether a follower has reported its address and version. After a takeover, that can take a while.
+    pub fn has_said_hello(&self) -> bool {
+        self.profile.port != 0
+    }
+
     /// Whether it is listed and has no owner yet, and so earns nothing.
     pub fn is_unclaimed(&self) -> bool {
         self.is_listed() && self.owner_key().is_none()

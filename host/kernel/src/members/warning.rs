@@ -55,8 +55,11 @@ impl State {
     pub fn cluster_warning(&self, node: &NodeId) -> Option<Warning> {
         let member = self.members.get(node)?;
         let version = member.profile.version;
-        let outdated =
-            self.meta.versions_next.as_ref().filter(|(_, versions)| !member.is_listed() && !versions.accepts(version));
+        let outdated = self
+            .meta
+            .versions_next
+            .as_ref()
+            .filter(|(_, versions)| member.has_said_hello() && !versions.accepts(version));
         let outdated = outdated.map(|(round, versions)| {
             let text = format!("from round {round} on, the cluster accepts only protocol versions {versions}, but this node speaks {version}; update the node");
 Warning::new(WarningCause::Outdated, text)

@@ -113,5 +113,5 @@ impl Observations {
 /// The accepted protocol versions, if the member's version is not among them.
 pub fn version_mismatch(state: &Cluster, member: &Member) -> Option<String> {
     let accepted = &state.meta.settings.accept_versions;
-    (!member.is_listed() && !accepted.accepts(member.profile.version)).then(|| accepted.to_string())
+    (member.has_said_hello() && !accepted.accepts(member.profile.version)).then(|| accepted.to_string())
 }

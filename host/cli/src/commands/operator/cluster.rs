@@ -167,7 +167,8 @@ impl Promote {
 fn tolerance(answer: &MemberChanged) -> String {
     match answer.failure_tolerance {
         Some(0) => {
-            "\nthe group does not survive the loss of any super: too few voters answer, see `pingward cluster members`"
+            "\nthe group does not survive the loss of a super: that takes at least three voters, and one more than a \
+             majority must answer; see `pingward cluster members`"
                 .into()
         }
         Some(1) => "\nthe group survives the loss of one super".into(),

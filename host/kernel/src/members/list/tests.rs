@@ -289,8 +289,10 @@ fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
     world.submit(PAYOUT_ADDRESS_TYPE, &[OWNER], &about(1, r#""address":"bank""#)).unwrap();
     world.submit(KEY_REPLACEMENT_TYPE, &[OWNER, 7], &about(2, &format!(r#""new_key":"{}""#, id(7)))).unwrap();
     world.check_listed(1, "");
+    assert!(!world.state.members[&id(7)].has_said_hello(), "it has no version that could be outdated");
     assert_eq!(world.join_key(7), Ok(Reply::Joined { new: false }));
     let member = &world.state.members[&id(7)];
+    assert!(member.has_said_hello());
     assert_eq!(
         (member.is_listed(), member.profile.number, member.label("country")),
         (false, before.profile.number, Some("DE"))
