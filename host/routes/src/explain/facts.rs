@@ -83,6 +83,8 @@ pub(super) fn earlier_excuses(background: &Background) -> Vec<Sentence> {
 fn excuse_end(excuse: &RoundExcuse) -> Sentence {
     let end = Sentence::from("This excuse ends ").text_with_code(&excuse.end).text(".");
     match (excuse.until_round, excuse.until_ms) {
+        // Each round with a doubt renews it, so its last round is no limit.
+        _ if excuse.kind == ExcuseKind::CutOff.name() => end,
         (Some(round), Some(ms)) => {
             end.text(format!(" It lasts at most until round {round}, at about ")).time(ms).text(".")
         }

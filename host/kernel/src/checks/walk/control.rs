@@ -39,8 +39,7 @@ impl Witness {
     fn of(state: &State, member: &Member) -> Option<Self> {
         let data = member.profile.service.as_deref()?;
         let was_working = data.last_place().is_some() && data.failure.is_none_or(|failure| !failure.is_own);
-        let is_present = member.is_listed() || member.hot.trusted_up || member.has_answered();
-        if !was_working || !is_present || state.expects_maintenance(member, 2) {
+        if !was_working || state.expects_maintenance(member, 2) {
             return None;
         }
         let endpoint = member.profile.endpoint()?;
@@ -101,8 +100,13 @@ impl Controls {
             return controls;
         }
         for (position, node) in (0..).zip(queue) {
-            if let Some(witness) = state.members.get(node).and_then(|member| Witness::of(state, member)) {
+            let Some(member) = state.members.get(node) else { continue };
+            let Some(witness) = Witness::of(state, member) else { continue };
+            if member.is_listed() || member.hot.trusted_up || member.has_answered() {
                 controls.add(position, witness);
+            } else {
+                // A follower that was silent speaks for nobody, but its own check can fall into a cut.
+                controls.witnesses.insert(position, witness);
             }
         }
         controls

@@ -171,3 +171,10 @@ fn a_cut_after_a_pass_at_another_super_evicts_nobody() {
     world.settle_partials(&[cut_off, checked(1, "mmmp")]);
     assert_eq!((world.state.meta.suspect, world.pooled()), (true, "ABCD".into()));
 }
+
+#[test]
+fn the_check_of_a_follower_that_has_just_returned_is_doubted_too() {
+    let mut world = World::with_pool("enforce", "ABCD");
+    world.check_round("mppp");
+    assert_eq!((settle(&mut world, "cppp"), world.pooled()), (Some(ExcuseKind::CutOff), "BCD".into()));
+}
