@@ -6,6 +6,7 @@ mod tests;
 
 use config::builtin;
 use kernel::Digest;
+use serde_json::Value;
 
 use super::Unit;
 
@@ -20,7 +21,9 @@ pub(super) struct Docs {
 pub(super) struct KeyDocs {
     pub(super) key: &'static str,
     /// The value without the key, as JSON; `null` if there is none.
-    pub(super) default: &'static str,
+    default: &'static str,
+    /// Longest duration of a default that counts rounds, ms.
+    default_max_ms: Option<u64>,
     /// A valid value, as JSON; `null` if the default is example enough.
     pub(super) example: &'static str,
     /// The unit, if the key does not name it.
@@ -28,18 +31,29 @@ pub(super) struct KeyDocs {
     pub(super) meaning: &'static str,
 }
 
+impl KeyDocs {
+    /// The value without the key, for rounds of this length.
+    pub(super) fn default_at(&self, interval_ms: u64) -> Value {
+        let default: Value = serde_json::from_str(self.default).unwrap_or_default();
+        match default.as_u64().zip(self.default_max_ms) {
+            Some((rounds, max_ms)) => rounds.min(max_ms.div_ceil(interval_ms.max(1))).into(),
+            None => default,
+        }
+    }
+}
+
 const fn key(key: &'static str, default: &'static str, meaning: &'static str) -> KeyDocs {
-    KeyDocs { key, default, example: "null", unit: None, meaning }
+    KeyDocs { key, default, default_max_ms: None, example: "null", unit: None, meaning }
 }
 
 /// A key without a default. Its example tells forms the type.
 const fn optional(key: &'static str, example: &'static str, meaning: &'static str) -> KeyDocs {
-    KeyDocs { key, default: "null", example, unit: None, meaning }
+    KeyDocs { key, default: "null", default_max_ms: None, example, unit: None, meaning }
 }
 
 /// A member can miss once per round, so a number of misses in a row is a duration.
 const fn misses(key: &'static str, default: &'static str, meaning: &'static str) -> KeyDocs {
-    KeyDocs { key, default, example: "null", unit: Some(Unit::Rounds), meaning }
+    KeyDocs { key, default, default_max_ms: None, example: "null", unit: Some(Unit::Rounds), meaning }
 }
 
 static STANDARD: [Docs; 9] = [
@@ -58,7 +72,10 @@ static STANDARD: [Docs; 9] = [
             misses("warn", "2", "misses in a row after which a node is warned"),
             misses("suspend", "3", "misses in a row after which a node is suspended"),
             misses("ban", "5", "misses in a row after which a node is banned"),
-            optional("ban_rounds", "60", "length of a ban, rounds; without it, 60 rounds but at most an hour"),
+            KeyDocs {
+                default_max_ms: Some(3_600_000),
+                ..key("ban_rounds", "60", "length of a ban, rounds; without it, 60 rounds but at most an hour")
+            },
         ],
     },
     Docs {

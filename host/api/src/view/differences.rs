@@ -103,7 +103,8 @@ impl Difference {
             differences.push(Self::new("(component)", side(old), side(new), Some("the code of the policy")));
         }
         let Some(new) = new else { return differences };
-        let (old, new) = (old.map(Config::of).unwrap_or_default(), Config::of(new));
+        let old = old.map(|old| Config::of(old, interval_ms)).unwrap_or_default();
+        let new = Config::of(new, interval_ms);
         // A key that only another kind of policy has does not return to a default: it no longer exists.
         let missing = if is_same_name { "default" } else { "none" };
         for key in old.values.keys().chain(new.values.keys()).collect::<BTreeSet<_>>() {
@@ -152,13 +153,13 @@ struct Config {
 }
 
 impl Config {
-    fn of(policy: PolicyParts<'_>) -> Self {
+    fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
         let name = &policy.description.name;
         let (docs, texts) =
             (builtin_docs::of(name, &policy.component), builtin_docs::of_any_version(name, &policy.component));
         let mut config = Self { values: Map::new(), docs, texts };
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
-            config.values.insert(key.key.into(), serde_json::from_str(key.default).unwrap_or_default());
+            config.values.insert(key.key.into(), key.default_at(interval_ms));
         }
         config.add("", serde_json::from_str(policy.config).unwrap_or_default());
         config
@@ -235,26 +236,25 @@ pub struct ConfigKey {
 impl PolicyAbout {
     /// Describes a policy. Rounds are converted with `interval_ms`.
     pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
-        let config = Config::of(policy);
+        let config = Config::of(policy, interval_ms);
         let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
-        let view = |key: &str, default: &str, example: &str| {
-            let default: Value = serde_json::from_str(default).unwrap_or_default();
-            ConfigKey {
-                key: key.into(),
-                value: written.get(key).unwrap_or(&default).clone(),
-                readable: config.side(key, "", interval_ms).readable,
-                default,
-                example: serde_json::from_str(example).unwrap_or_default(),
-                unit: config.unit(key).map(|unit| unit.name().into()),
-                meaning: config.meaning(key).map(Into::into),
-            }
+        let view = |key: &str, default: Value, example: &str| ConfigKey {
+            key: key.into(),
+            value: written.get(key).unwrap_or(&default).clone(),
+            readable: config.side(key, "", interval_ms).readable,
+            default,
+            example: serde_json::from_str(example).unwrap_or_default(),
+            unit: config.unit(key).map(|unit| unit.name().into()),
+            meaning: config.meaning(key).map(Into::into),
         };
         Self {
             summary: config.texts.map(|docs| docs.summary.into()),
             reasons: policy.description.reasons.iter().take(MAX_REASONS).cloned().collect(),
             keys: match config.docs {
-                Some(docs) => docs.keys.iter().map(|key| view(key.key, key.default, key.example)).collect(),
-                None => written.keys().map(|key| view(key, "null", "null")).collect(),
+                Some(docs) => {
+                    docs.keys.iter().map(|key| view(key.key, key.default_at(interval_ms), key.example)).collect()
+                }
+                None => written.keys().map(|key| view(key, Value::Null, "null")).collect(),
             },
         }
     }
@@ -282,6 +282,18 @@ mod tests {
         assert_eq!(texts(strikes("{}"), strikes(r#"{"ban":40}"#)), raised);
         assert_eq!(texts(strikes(r#"{"ban":6}"#), strikes("{}")), ["ban: 6 → 5 (1 min → 50 s)"]);
         assert!(texts(strikes(builtin::BAN.config), strikes("{}")).is_empty());
+    }
+
+    #[test]
+    fn the_default_ban_is_shown_for_the_length_of_a_round() {
+        let description = Description { name: "ban-strikes".into(), ..Description::default() };
+        let policy =
+            PolicyParts { component: Digest::of(builtin::BAN.component), config: "{}", description: &description };
+        for (interval_ms, rounds, readable) in [(10_000, 60, "10 min"), (900_000, 4, "1 h"), (3_600_000, 1, "1 h")] {
+            let key = PolicyAbout::of(policy, interval_ms).keys.remove(3);
+            assert_eq!([key.value.as_u64(), key.default.as_u64()], [Some(rounds); 2]);
+            assert_eq!(key.readable.as_deref(), Some(readable));
+        }
     }
 
     #[test]

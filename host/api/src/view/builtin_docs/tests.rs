@@ -18,7 +18,9 @@ fn check<P: Policy + Debug>(name: &'static str) -> &'static str {
         // The debug text of a config has the keys that were read, and those that are left.
         (format!("{policy:?}"), format!("{config:?}"))
     };
-    let with_defaults = docs.keys.iter().map(|key| (key.key.into(), default(key)));
+    // A default that depends on the interval differs from the same number in a config.
+    let with_defaults =
+        docs.keys.iter().filter(|key| key.default_max_ms.is_none()).map(|key| (key.key.into(), default(key)));
     let (policy, config) = configured(with_defaults.filter(|(_, value)| !value.is_null()).collect());
     assert_eq!(policy, configured(Map::new()).0, "the defaults of {name}");
     let keys: Vec<&str> = docs.keys.iter().map(|key| key.key).collect();
