@@ -63,7 +63,7 @@ pub struct ListFile {
     /// The line at which each row begins, from 1.
     lines: Vec<usize>,
     pub skipped: SkippedLines,
-    /// The ids of the skipped rows whose URL cannot be read. A sync must not drop their members.
+    /// The possible ids of the skipped rows whose URL cannot be read. A sync must not drop their members.
     pub unreadable_ids: Vec<String>,
     /// The keys of the labels that the rows can have.
     pub label_keys: Vec<String>,
@@ -108,7 +108,7 @@ impl ListFile {
                 }
                 Err(reason) => {
                     list.skipped.add(reason, record.line);
-                    list.unreadable_ids.extend(layout.id(&record));
+                    list.unreadable_ids.extend(layout.possible_ids(&record));
                 }
             }
         }
@@ -147,6 +147,8 @@ struct Record {
     url: Result<String, Reason>,
     /// The cells that have a value, each with its index in [`Records::columns`].
     cells: Vec<(usize, String)>,
+    /// All values of an unreadable row whose cells may be in the wrong columns. Empty for other rows.
+    shifted_cells: Vec<String>,
 }
 
 fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {

@@ -159,16 +159,27 @@ impl Layout {
     }
 
     pub fn id(&self, record: &Record) -> Option<String> {
-        let id = cell(record, self.id?)?;
-        // Programs that export whole numbers as `7.0` must not turn every row into a new member.
-        let number = id.strip_suffix(".0").or_else(|| id.strip_suffix(",0"));
-        Some(number.filter(|digits| digits.parse::<u64>().is_ok()).unwrap_or(id).into())
+        cell(record, self.id?).map(id_of_cell)
+    }
+
+    /// The ids that an unreadable row may have. Keeping a member too many is safer than dropping the row's own.
+    pub fn possible_ids(&self, record: &Record) -> Vec<String> {
+        if self.id.is_none() || record.shifted_cells.is_empty() {
+            return self.id(record).into_iter().collect();
+        }
+        record.shifted_cells.iter().map(String::as_str).map(id_of_cell).collect()
     }
 
     pub fn labels(&self, record: &Record) -> Vec<(String, String)> {
         let label = |(key, at): &(String, usize)| Some((key.clone(), label_value(key, cell(record, *at)?)));
         self.labels.iter().filter_map(label).collect()
     }
+}
+
+fn id_of_cell(id: &str) -> String {
+    // Programs that export whole numbers as `7.0` must not turn every row into a new member.
+    let number = id.strip_suffix(".0").or_else(|| id.strip_suffix(",0"));
+    number.filter(|digits| digits.parse::<u64>().is_ok()).unwrap_or(id).into()
 }
 
 fn cell(record: &Record, column: usize) -> Option<&str> {

@@ -106,7 +106,7 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
         let cells = row.as_object().into_iter().flatten();
         let cells = cells.filter_map(|(name, value)| Some((records.columns.binary_search(name).ok()?, cell(value)?)));
         let cells = cells.collect();
-        records.rows.push(Record { line: *line, url, cells });
+        records.rows.push(Record { line: *line, url, cells, shifted_cells: Vec::new() });
     }
     Ok(records)
 }

@@ -104,7 +104,12 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
                 if found.has_other_text() {
                     first_with_text.get_or_insert(number);
                 }
-                records.rows.push(Record { line: number, url: Ok(found.url.into()), cells: Vec::new() });
+                records.rows.push(Record {
+                    line: number,
+                    url: Ok(found.url.into()),
+                    cells: Vec::new(),
+                    shifted_cells: Vec::new(),
+                });
             }
         }
     }

@@ -86,9 +86,22 @@ impl Header {
 
     fn record(&self, line: usize, mut cells: Vec<String>) -> Record {
         let has_too_many = cells.iter().skip(self.names.len()).any(|cell| !cell.is_empty());
-        let cell = if self.url_column < cells.len() { cells.remove(self.url_column) } else { String::new() };
-        let url = if has_too_many { Err(Reason::TooManyCells) } else { url_of_cell(&cell) };
-        Record { line, url, cells: cells.into_iter().enumerate().filter(|(_, cell)| !cell.is_empty()).collect() }
+        let cell = cells.get(self.url_column).map_or("", String::as_str);
+        let url = if has_too_many { Err(Reason::TooManyCells) } else { url_of_cell(cell) };
+        // If the last columns are empty, only the place of the URL reveals a separator without quotes.
+        let is_shifted =
+            has_too_many || url.is_err() && cells.iter().skip(self.url_column + 1).any(|cell| is_url(cell));
+        let shifted_cells =
+            if is_shifted { cells.iter().filter(|cell| !cell.is_empty()).cloned().collect() } else { Vec::new() };
+        if self.url_column < cells.len() {
+            cells.remove(self.url_column);
+        }
+        Record {
+            line,
+            url,
+            cells: cells.into_iter().enumerate().filter(|(_, cell)| !cell.is_empty()).collect(),
+            shifted_cells,
+        }
     }
 }
 

@@ -100,7 +100,14 @@ fn a_row_without_a_readable_url_keeps_its_id() {
     let ids = |text| ListFile::parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
     let text =
         "id,url,active\na,http://a.example\nb,http:/b.example\nc\nd,http://d.example,0,x\ne,,no\n#f,http://f.example";
-    assert_eq!(ids(text), ["b", "c", "d"]);
+    assert_eq!(ids(text), ["b", "c", "d", "http://d.example", "0", "x"]);
+    for shifted in [
+        "name,id,url\nA,a,http://a.example\nB, Inc.,b,http://b.example",
+        "name,id,url,note\nA,a,http://a.example,\nB, Inc.,b,http://b.example,",
+        "url,name,id\nhttp://a.example,A,a\nhttp://b.example,B, Inc.,b",
+    ] {
+        assert!(ids(shifted).iter().any(|id| id == "b"), "{shifted}");
+    }
     assert_eq!(ids(r#"[{"url": "http://a.example"}, {"id": "b", "url": "b.example"}]"#), ["b"]);
 }
 
