@@ -52,10 +52,23 @@ fn a_restart_hides_no_result() {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, CHECKS);
     let supernode = site.start();
-    sync(&site, &[("one", &WebServer::start(Ipv4Addr::LOCALHOST, "200 OK"))]);
-    let checks = || Some(try_get(&site.api, "/v1/nodes/one")?["checks"].clone());
-    until("a round's check", || checks().filter(|checks| checks.is_object() && checks["spot_ms"].is_null()));
+    let server = WebServer::start(Ipv4Addr::LOCALHOST, "200 OK");
+    sync(&site, &[("one", &server)]);
+    let checks = |name: &str| Some(try_get(&site.api, &format!("/v1/nodes/{name}"))?["checks"].clone());
+    until("a round's check", || checks("one").filter(|checks| checks.is_object() && checks["spot_ms"].is_null()));
+
+    // With rounds of an hour, no new round can replace a lost result.
+    site.run_ok(&["settings", "set", "round.interval_ms=3600000", "--yes"]);
+    until("long rounds", || {
+        try_get(&site.api, "/v1/settings").filter(|now| now["settings"]["round.interval_ms"] == 3_600_000)
+    });
+    sync(&site, &[("one", &server), ("two", &server)]);
+    wait_for_state(&site, "two", "up");
+    let both = || checks("one").zip(checks("two"));
+    let before = until("both results", both);
+    assert!(before.0.is_object() && before.1["spot_ms"].is_u64(), "{before:?}");
+
     supernode.stop();
     let _supernode = site.start();
-    assert_eq!(until("the first answer", checks)["supers"][0]["observer"], "super-1");
+    assert_eq!(until("the first answer", both), before);
 }

@@ -107,7 +107,7 @@ mod tests {
 key                          value  that is  default
 guardrails.notice_always     false  -
 guardrails.probation_rounds  4      40 s     10
-guardrails.probation_rounds: trusted rounds of probation after a ban
+guardrails.probation_rounds: trusted rounds of probation after a ban; the default lasts at most 6 hours
 guardrails.notice_always: emergency activations need the notice too
 from round 9 on: guardrails.probation_rounds = 6
 ",

@@ -216,8 +216,9 @@ async fn nodes_rounds_and_inputs_show_the_same_check() {
         "observer": "super-1", "seat": 0, "outcome": "failed", "reason_code": 2, "reason": null,
         "text": "3 days behind, limit 6 h", "value": 259_200, "duration_us": duration_us,
     });
-    let checks =
-        json!({ "round": round.0, "mode": "enforce", "outcome": "failed", "excused": false, "supers": [check] });
+    let checks = json!({
+        "round": round.0, "spot_ms": null, "mode": "enforce", "outcome": "failed", "excused": false, "supers": [check],
+    });
     assert_eq!(node["checks"], checks);
     // This rig stores no signed reports, from which history has the keys of the supers.
     let mut stored = checks.clone();
