@@ -47,7 +47,8 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
     let followers = cluster.followers(3).await;
     let leader = cluster.leader().await;
     until(&leader, |state| all_up(state, 3)).await;
-    let (at, _) = cluster.leading().await;
+    // Leadership may have moved, and the test must not watch the super that it kills.
+    let (at, leader) = cluster.leading().await;
     let (staged_at, dies) = ((at + 1) % 3, (at + 2) % 3);
     let first = leader.read(|state| state.slot(Slot::Ban).row.active.unwrap());
 
