@@ -91,6 +91,34 @@ fn a_list_is_checked_without_a_cluster() {
 }
 
 #[test]
+fn a_claim_follows_a_redirect_only_to_https_at_the_same_path() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 3_600_000, CHECKS);
+    let (www, authority) = (site.folder.join("www"), site.folder.join("authority.pem"));
+    let secure = serve_with_tls(www.clone(), &authority);
+    let _supernode = site.start();
+    site.run_ok(&["key", "new", "owner.key"]);
+    let owner = site.run_ok(&["key", "show", "owner.key"]);
+    std::fs::create_dir_all(www.join(".well-known")).unwrap();
+    let rows = [("same", ".well-known/pingward-owner"), ("other", "upload")].map(|(id, path)| {
+        std::fs::write(www.join(path), &owner).unwrap();
+        let server = WebServer::start(Ipv4Addr::LOCALHOST, &format!("301 Moved\r\nlocation: {secure}/{path}"));
+        format!("{id},http://{}/{id}", server.address)
+    });
+    std::fs::write(site.folder.join("list.csv"), format!("id,url\n{}", rows.join("\n"))).unwrap();
+    until("the API", || try_get(&site.api, "/v1/pool"));
+    site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
+
+    for (name, code, words) in [("other", 1, "redirects to"), ("same", 0, owner.trim())] {
+        let mut command = Command::new(program());
+        command.args(["nodes", "verify", name, "--yes"]).current_dir(&site.folder).env("SSL_CERT_FILE", &authority);
+        let output = command.output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.code() == Some(code) && text.contains(words), "{name}: {text}");
+    }
+}
+
+#[test]
 fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, CHECKS);

@@ -58,7 +58,7 @@ fn a_restart_hides_no_result() {
     until("a round's check", || checks("one").filter(|checks| checks.is_object() && checks["spot_ms"].is_null()));
 
     // With rounds of an hour, no new round can replace a lost result.
-    site.run_ok(&["settings", "set", "round.interval_ms=3600000", "--yes"]);
+    site.run_ok(&["cluster", "set", "round.interval_ms=3600000", "--yes"]);
     until("long rounds", || {
         try_get(&site.api, "/v1/settings").filter(|now| now["settings"]["round.interval_ms"] == 3_600_000)
     });
