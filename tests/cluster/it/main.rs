@@ -34,6 +34,7 @@ mod history_reach;
 mod hook_test;
 mod joining;
 mod languages;
+mod list_sync;
 mod listed;
 mod log_and_shutdown;
 mod orchestration;

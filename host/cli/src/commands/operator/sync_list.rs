@@ -105,7 +105,8 @@ impl SyncList {
         body.dry_run = false;
         body.preview_digest = Some(preview.synced.preview_digest);
         let mut done = self.send(&api, &body, &file).await.map_err(|failure| {
-            let hint = "the sync may have been applied; run the command again, which changes only what still differs";
+            let hint =
+                "the sync may have been applied; it is safe to run it again, and a long list is fastest at the leader";
             if is_outcome_unknown(&failure) { Failure { hint: Some(hint.into()), ..failure } } else { failure }
         })?;
         // The first answer was lost. The digest has ensured that its changes were those of the preview.

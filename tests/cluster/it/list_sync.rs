@@ -1,0 +1,46 @@
+//! `nodes sync` over a connection that loses an answer.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+
+use cluster::kit::start_super;
+use serde_json::{Value, json};
+
+/// Starts a proxy that closes a connection instead of forwarding an answer with this text. Returns its address.
+fn start_losing_proxy(to: &str, lost: &'static str) -> String {
+    let (listener, to) = (TcpListener::bind("127.0.0.1:0").unwrap(), to.to_string());
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().map_while(Result::ok) {
+            let Ok(mut server) = TcpStream::connect(&to) else { return };
+            let (mut requests, mut upstream) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            std::thread::spawn(move || std::io::copy(&mut requests, &mut upstream));
+            std::thread::spawn(move || {
+                let (mut answer, mut piece) = (Vec::new(), [0; 4096]);
+                while let Ok(size @ 1..) = server.read(&mut piece) {
+                    answer.extend_from_slice(&piece[..size]);
+                    if String::from_utf8_lossy(&answer).contains(lost) || client.write_all(&piece[..size]).is_err() {
+                        break;
+                    }
+                }
+                let _closed = client.shutdown(Shutdown::Both);
+            });
+        }
+    });
+    address
+}
+
+#[test]
+fn a_sync_whose_answer_is_lost_reports_what_it_applied() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let run =
+        |line: &str| -> Value { serde_json::from_str(&site.run_ok(&line.split(' ').collect::<Vec<_>>())).unwrap() };
+    let operator = run("operators add timer --role admin --json");
+    std::fs::write(site.folder.join("token"), operator["token"].as_str().unwrap()).unwrap();
+    std::fs::write(site.folder.join("list"), "http://127.0.0.1/a\nhttp://127.0.0.1/b\n").unwrap();
+    let proxy = start_losing_proxy(&site.api, r#""dry_run":false,"repeated":false"#);
+    let synced = run(&format!("nodes sync list --yes --json --api {proxy} --token-file token"));
+    let changes = synced["changes"].as_array().unwrap().len();
+    assert_eq!(json!([synced["repeated"], synced["added"], changes]), json!([true, 2, 2]));
+}
