@@ -36,11 +36,10 @@ fn a_sync_whose_answer_is_lost_reports_what_it_applied() {
     let (site, _super) = start_super(folder.path(), "");
     let run =
         |line: &str| -> Value { serde_json::from_str(&site.run_ok(&line.split(' ').collect::<Vec<_>>())).unwrap() };
-    let operator = run("operators add timer --role admin --json");
-    std::fs::write(site.folder.join("token"), operator["token"].as_str().unwrap()).unwrap();
     std::fs::write(site.folder.join("list"), "http://127.0.0.1/a\nhttp://127.0.0.1/b\n").unwrap();
-    let proxy = start_losing_proxy(&site.api, r#""dry_run":false,"repeated":false"#);
-    let synced = run(&format!("nodes sync list --yes --json --api {proxy} --token-file token"));
+    let proxy = start_losing_proxy(site.api.trim_start_matches("http://"), r#""dry_run":false,"repeated":false"#);
+    let line = format!("nodes sync list --yes --json --api {proxy} --token-file data/admin.token");
+    let synced: Value = serde_json::from_str(&site.run_ok(&line.split(' ').collect::<Vec<_>>())).unwrap();
     let changes = synced["changes"].as_array().unwrap().len();
     assert_eq!(json!([synced["repeated"], synced["added"], changes]), json!([true, 2, 2]));
 }
