@@ -281,8 +281,8 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
     })?;
     server::write_identity(&config.data_dir, &cluster.meta.cluster, key.id());
     let archived = old_folders::rotate(&config.data_dir).unwrap_or_else(|error| {
-        let newest = old_folders::newest(&config.data_dir);
-        warnings.push(format!("cannot move {}: {error}; move it away before the next restore", newest.display()));
+        let old = config.data_dir.with_added_extension("old");
+        warnings.push(format!("cannot move {}: {error}; move it away before the next restore", old.display()));
         None
     });
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
@@ -296,30 +296,40 @@ fn read_previous(
     data_dir: &Path,
     warnings: &mut Vec<String>,
 ) -> Result<Option<SurvivingFiles>, RestoreError> {
-    let folder = match previous {
-        Previous::None => return Ok(None),
-        Previous::Folder(folder) => folder.to_owned(),
-        Previous::Beside => old_folders::newest(data_dir),
-    };
-    let (file, log) = (folder.join(STATE_FILE), folder.join(LOG_FILE));
-    let later = StoppedSuper::read(&file).map_err(|error| error.to_string()).and_then(|mut later| {
-        if let Err(error) = later.apply_log(&log) {
-            warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
+    match previous {
+        Previous::None => Ok(None),
+        Previous::Folder(folder) => {
+            if let Some(nested) = old_folders::nested_in(folder, data_dir) {
+                warnings.push(format!("{} may be newer than the given folder, and was not used", nested.display()));
+            }
+            let failed = |why| RestoreError::Previous { file: folder.join(STATE_FILE), why };
+            read_folder(backup, folder, warnings).map(Some).map_err(failed)
         }
-        if !later.state.complements(backup) {
-            return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
+        Previous::Beside => {
+            for folder in old_folders::candidates(data_dir) {
+                match read_folder(backup, &folder, warnings) {
+                    Ok(surviving) => return Ok(Some(surviving)),
+                    Err(why) => warnings.push(format!("{} was not used: {why}", folder.display())),
+                }
+            }
+            Ok(None)
         }
-        let mut payout_rows = BTreeMap::new();
-        for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
-            payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
-        }
-        Ok(Some(SurvivingFiles { state: later.state.clone(), payout_rows }))
-    });
-    later.or_else(|why| {
-        if matches!(previous, Previous::Folder(_)) {
-            return Err(RestoreError::Previous { file, why });
-        }
-        warnings.extend(file.exists().then(|| format!("{} was not used: {why}", folder.display())));
-        Ok(None)
-    })
+    }
+}
+
+/// The error says why the folder cannot be used.
+fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Result<SurvivingFiles, String> {
+    let mut later = StoppedSuper::read(&folder.join(STATE_FILE)).map_err(|error| error.to_string())?;
+    let log = folder.join(LOG_FILE);
+    if let Err(error) = later.apply_log(&log) {
+        warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
+    }
+    if !later.state.complements(backup) {
+        return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
+    }
+    let mut payout_rows = BTreeMap::new();
+    for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
+        payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
+    }
+    Ok(SurvivingFiles { state: later.state.clone(), payout_rows })
 }

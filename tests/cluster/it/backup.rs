@@ -243,6 +243,10 @@ fn the_manuals_commands_restore_backups_in_any_order_with_each_point_once() {
     let due = earned();
     for backup in ["old.backup", "new.backup", "empty.backup", "old.backup"] {
         process.stop();
+        if backup == "empty.backup" {
+            // The folder of the restore before has the points too.
+            std::fs::write(site.folder.join("data/super.redb"), "damaged").unwrap();
+        }
         let moved = std::process::Command::new("mv").args(["data", "data.old"]).current_dir(&site.folder).status();
         assert!(moved.unwrap().success());
         site.run_ok(&["cluster", "restore", backup]);

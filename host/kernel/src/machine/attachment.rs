@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::points::payout::{Payout, PayoutRow};
-use crate::supers::restore::branches::Branch;
+use crate::supers::restore::branches::{Branch, Corrections};
 use crate::supers::restore::report::Difference;
 use crate::{Effects, LogIndex, Operation, RowWrite, State};
 
@@ -27,6 +27,9 @@ pub enum Attachment {
     /// The points of an earlier incarnation. From feature level 8 on.
     #[n(3)]
     Branch(#[n(0)] Branch),
+    /// From feature level 8 on.
+    #[n(4)]
+    Corrections(#[n(0)] Corrections),
 }
 
 impl State {

@@ -8,11 +8,15 @@ use std::{fs, io};
 
 use net::files::STATE_FILE;
 
-/// The folder that was moved last. It may not exist.
-pub(super) fn newest(data_dir: &Path) -> PathBuf {
+/// The folders that have a state, the newest first.
+pub(super) fn candidates(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
     let old = data_dir.with_added_extension("old");
-    let nested = old.join(data_dir.file_name().unwrap_or_default());
-    if nested.join(STATE_FILE).exists() { nested } else { old }
+    nested_in(&old, data_dir).into_iter().chain([old]).filter(|folder| folder.join(STATE_FILE).exists())
+}
+
+/// The data folder that was moved into `old`, if there is one.
+pub(super) fn nested_in(old: &Path, data_dir: &Path) -> Option<PathBuf> {
+    Some(old.join(data_dir.file_name()?)).filter(|nested| nested.is_dir())
 }
 
 /// Makes the newest folder `data.old`. Returns the new path of the earlier one, if there was one.

@@ -99,9 +99,10 @@ impl State {
                 Ok(Some(words)) if request.lines.starts_with(&words.binding) => None,
                 Ok(_) | Err(_) => Some(Void::Outdated),
             },
-            Some(Attachment::Differences(_) | Attachment::Branch(_)) | None => (self.has_level(FeatureLevel::SEVEN)
-                && request.summary().starts_with(CLOSE_SUMMARY))
-            .then_some(Void::NoRows),
+            Some(Attachment::Differences(_) | Attachment::Branch(_) | Attachment::Corrections(_)) | None => {
+                (self.has_level(FeatureLevel::SEVEN) && request.summary().starts_with(CLOSE_SUMMARY))
+                    .then_some(Void::NoRows)
+            }
         }
     }
 

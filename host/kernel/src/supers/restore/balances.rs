@@ -6,40 +6,50 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::branches::Totals;
+use super::branches::{Corrections, Totals};
 use super::recovery::Recovery;
 use super::report::{Difference, Subject};
 use crate::members::Member;
 use crate::points::ledger::Account;
 use crate::{NodeId, Points, State};
 
-/// The income of members that the backup has and the files lack, for states without a common root. It is a lower bound,
+/// Adds the income of members that the backup has and the files lack, for states without a common root. It is a lower bound,
 /// because a member's later income in the files hides as much of it.
-pub(super) fn income_missing_from(files: &State, backup: &State) -> Totals {
+pub(super) fn add_missing_income(corrections: &mut Corrections, files: &State, backup: &State) {
     let income = |member: &Member| member.hot.earned.plus(member.hot.claimed);
-    let mut missing = Totals::default();
     for (node, member) in backup.members.iter() {
         let joined_ms = member.profile.joined_ms;
         let mut keys = member.former_keys().iter().map(|(key, _)| key).chain([node]);
         let in_files = keys.find_map(|key| files.members.get(&files.latest_key(key)));
         let known = match in_files.filter(|other| other.profile.joined_ms == joined_ms) {
             Some(other) => income(other).plus(other.hot.penalties.minus(member.hot.penalties).max(Points::ZERO)),
-            None if joined_ms > files.restored_until_ms() => Points::ZERO,
+            None if !files.root_knows(joined_ms) => corrections.get(Account::Treasury, Account::Earned(*node)),
             // The files knew the member, and have removed it.
             None => continue,
         };
-        missing.add(Account::Earned(*node), income(member).minus(known).max(Points::ZERO));
+        corrections.add(Account::Treasury, Account::Earned(*node), income(member).minus(known));
     }
-    missing
+    // The points of a member that came and went unknown to the files are in its wallet.
+    for (key, wallet) in backup.wallets.iter().filter(|(key, _)| files.owner_and_address(key).is_none()) {
+        if wallet.former.as_ref().is_some_and(|former| !files.root_knows(former.removed_ms)) {
+            let known = corrections.get(Account::Treasury, Account::Wallet(*key)).max(files.wallet_balance(key));
+            corrections.add(Account::Treasury, Account::Wallet(*key), wallet.balance.minus(known));
+        }
+    }
 }
 
 /// The steps that give each account of `now` its `unpaid` points, and the conflicts. `sources` are the files and the backup.
-pub(super) fn plan(now: &State, unpaid: &Totals, sources: [&State; 2]) -> (Vec<Recovery>, Vec<Difference>) {
+pub(super) fn plan(
+    now: &State,
+    unpaid: &Totals,
+    corrections: &mut Corrections,
+    sources: [&State; 2],
+) -> (Vec<Recovery>, Vec<Difference>) {
     let mut due = Totals::default();
     for (account, points) in unpaid.iter() {
         due.add(present_account(now, account, sources), points);
     }
-    let conflicts = cover_overdrafts(&mut due, sources);
+    let conflicts = cover_overdrafts(&mut due, corrections, sources);
     let mut steps = Vec::new();
     for (node, member) in now.members.iter() {
         let (earned, due) = (member.hot.earned, due.get(Account::Earned(*node)));
@@ -80,7 +90,7 @@ fn present_account(now: &State, account: Account, sources: [&State; 2]) -> Accou
 
 /// An account is below zero if both sides of a fork have spent the same points, as when an owner repeats a lost claim. The
 /// wallet that got them gives them back. Returns the rest, which the treasury bears.
-fn cover_overdrafts(due: &mut Totals, sources: [&State; 2]) -> Vec<Difference> {
+fn cover_overdrafts(due: &mut Totals, corrections: &mut Corrections, sources: [&State; 2]) -> Vec<Difference> {
     let mut conflicts = Vec::new();
     let overdrawn: Vec<_> = due.iter().filter(|(_, points)| *points < Points::ZERO).collect();
     for (account, balance) in overdrawn {
@@ -92,8 +102,10 @@ fn cover_overdrafts(due: &mut Totals, sources: [&State; 2]) -> Vec<Difference> {
             let spare = due.get(Account::Wallet(key)).minus(in_files.min(in_backup));
             let taken = spare.max(Points::ZERO).min(debt);
             due.subtract(Account::Wallet(key), taken);
+            corrections.add(Account::Wallet(key), account, taken);
             debt = debt.minus(taken);
         }
+        corrections.add(Account::Treasury, account, debt);
         if let Some(key) = holder(account).filter(|_| debt > Points::ZERO) {
             conflicts.push(Difference::lost(Subject::Conflicts, key, "paid or spent twice").with_points(debt));
         }

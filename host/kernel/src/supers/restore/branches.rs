@@ -61,6 +61,49 @@ pub struct Branch {
     pub until: LogIndex,
     #[n(2)]
     pub added: Totals,
+    /// The time up to which the restore that began it knew the cluster's past, ms since 1970; `None` without a report.
+    #[n(3)]
+    pub restored_until_ms: Option<u64>,
+}
+
+/// The points that restores have moved beyond the sum of the branches, by payer and receiver. They belong to no branch,
+/// because two restores of the same files make the same correction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct Corrections(#[n(0)] BTreeMap<(Account, Account), Points>);
+
+impl Corrections {
+    pub(super) fn rows(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn get(&self, from: Account, to: Account) -> Points {
+        self.0.get(&(from, to)).copied().unwrap_or_default()
+    }
+
+    /// Ignores points below zero, so that a correction only grows.
+    pub(super) fn add(&mut self, from: Account, to: Account, points: Points) {
+        if points > Points::ZERO {
+            self.0.insert((from, to), self.get(from, to).plus(points));
+        }
+    }
+
+    /// Keeps the larger one of each pair.
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (&(from, to), points) in &other.0 {
+            self.add(from, to, points.minus(self.get(from, to)));
+        }
+    }
+
+    pub(super) fn totals(&self) -> Totals {
+        let mut totals = Totals::default();
+        for (&(from, to), points) in &self.0 {
+            totals.subtract(from, *points);
+            totals.add(to, *points);
+        }
+        totals.0.remove(&Account::Treasury);
+        totals
+    }
 }
 
 /// Each incarnation once, as far as either list knows it. Both lists must begin with the same incarnation.
@@ -81,13 +124,21 @@ impl State {
         rows.filter_map(|row| if let Attachment::Branch(branch) = &**row { Some(branch) } else { None })
     }
 
+    pub(super) fn corrections(&self) -> Corrections {
+        let mut rows = self.attachments.values();
+        let stored = rows.find_map(|row| if let Attachment::Corrections(it) = &**row { Some(it) } else { None });
+        stored.cloned().unwrap_or_default()
+    }
+
     /// The stored branches, and then that of this incarnation. `paid` has the points of this state's payouts.
     pub(super) fn branches(&self, paid: Totals) -> Vec<Branch> {
         let mut added = paid;
         self.members.iter().for_each(|(node, member)| added.add(Account::Earned(*node), member.hot.earned));
         self.wallets.iter().for_each(|(key, wallet)| added.add(Account::Wallet(*key), wallet.balance));
         self.stored_branches().for_each(|branch| added.subtract_all(&branch.added));
-        let own = Branch { genesis: self.meta.cluster.genesis, until: self.meta.applied, added };
+        added.subtract_all(&self.corrections().totals());
+        let (genesis, until) = (self.meta.cluster.genesis, self.meta.applied);
+        let own = Branch { genesis, until, added, restored_until_ms: self.restored_until_ms() };
         self.stored_branches().cloned().chain([own]).collect()
     }
 
@@ -98,7 +149,7 @@ impl State {
         root(self) == root(other)
     }
 
-    /// Whether this state knows all that `other` knows. Without a common root, the times of its last restore decide.
+    /// Whether this state knows all that `other` knows. Without a common root, the times decide.
     pub(super) fn includes(&self, other: &Self) -> bool {
         let (genesis, applied) = (other.meta.cluster.genesis, other.meta.applied);
         if self.meta.cluster.genesis == genesis {
@@ -107,13 +158,18 @@ impl State {
         if self.shares_root_with(other) {
             return self.stored_branches().any(|branch| branch.genesis == genesis && branch.until >= applied);
         }
-        self.restored_until_ms() >= other.meta.stamp_ms
+        self.root_knows(other.meta.stamp_ms)
     }
 
-    /// The time up to which the last restore knew the cluster's past. Without a report, no gap is known.
-    pub(super) fn restored_until_ms(&self) -> u64 {
-        let report = self.unconfirmed_restore().or(self.confirmed_restore());
-        report.map_or(u64::MAX, |report| report.recovered_until_ms.unwrap_or(report.backup_ms))
+    fn restored_until_ms(&self) -> Option<u64> {
+        let report = self.unconfirmed_restore().or(self.confirmed_restore())?;
+        Some(report.recovered_until_ms.unwrap_or(report.backup_ms))
+    }
+
+    /// Whether the restore that began the first branch knew the cluster's past up to a time. Without a report, no gap is known.
+    pub(super) fn root_knows(&self, time_ms: u64) -> bool {
+        let until_ms = self.stored_branches().next().map_or(self.restored_until_ms(), |root| root.restored_until_ms);
+        until_ms.is_none_or(|until_ms| time_ms <= until_ms)
     }
 
     /// Whether a restore of `backup` can use this state: both are of one cluster, and this one is not just a part of the backup's past.

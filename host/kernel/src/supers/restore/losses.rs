@@ -98,10 +98,15 @@ impl Comparison<'_> {
             return;
         }
         let known: BTreeSet<_> = self.lost.iter().map(|it| (it.subject, it.name.clone())).collect();
-        // Below feature level 8, points were listed too. An operator may have paid them since.
-        let is_new =
-            |it: &&Difference| it.subject != Subject::Points && !known.contains(&(it.subject, it.name.clone()));
-        self.lost.extend(self.later.restore_differences().filter(|it| !it.is_applied).filter(is_new).cloned());
+        let is_new = |it: &&Difference| !it.is_applied && !known.contains(&(it.subject, it.name.clone()));
+        for mut difference in self.later.restore_differences().filter(is_new).cloned() {
+            // Only a restore below feature level 8 has lost points.
+            if difference.subject == Subject::Points {
+                difference.subject = Subject::Conflicts;
+                difference.detail = "lost by an earlier restore, unless compensated or applied again since".into();
+            }
+            self.lost.push(difference);
+        }
         let this = Difference::lost(Subject::Restores, &self.later.meta.cluster, "");
         if self.now.restore_differences().all(|known| *known != this) {
             self.lost.push(this);

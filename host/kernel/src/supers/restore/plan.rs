@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::balances;
-use super::branches::{self, BRANCH_ROWS, Branch, Totals};
+use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};
 use super::report::{Difference, Subject};
 use crate::base::limits::{LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
@@ -64,7 +64,7 @@ impl State {
         }
         let backup_branches = backup.branches(paid.clone());
         let Some(SurvivingFiles { state: later, mut payout_rows }) = files else {
-            return run(self, store_branches(backup_branches));
+            return run(self, store_branches(backup_branches, backup.corrections()));
         };
         let (before_payouts, after_payouts): (&[Phase], &[Phase]) = if later.includes(backup) {
             (
@@ -100,16 +100,19 @@ impl State {
             let steps = phase(self, &later);
             run(self, steps)?;
         }
-        let (branches, mut unpaid) = if later.shares_root_with(backup) {
-            (branches::merge(backup_branches, later.branches(paid_later)), Totals::default())
+        let (mut branches, mut corrections) = (later.branches(paid_later), later.corrections());
+        if later.shares_root_with(backup) {
+            branches = branches::merge(backup_branches, branches);
+            corrections.merge(&backup.corrections());
         } else {
-            (later.branches(paid_later), balances::income_missing_from(&later, backup))
-        };
+            balances::add_missing_income(&mut corrections, &later, backup);
+        }
+        let mut unpaid = corrections.totals();
         branches.iter().for_each(|branch| unpaid.add_all(&branch.added));
         unpaid.subtract_all(&paid);
-        let (steps, overdrafts) = balances::plan(self, &unpaid, [&later, backup]);
+        let (steps, overdrafts) = balances::plan(self, &unpaid, &mut corrections, [&later, backup]);
         run(self, steps)?;
-        run(self, store_branches(branches))?;
+        run(self, store_branches(branches, corrections))?;
         let lost = [describe_fork(backup, &later), overdrafts, super::losses::between(self, &later)].concat();
         run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
@@ -184,12 +187,12 @@ fn second_name(payout: &Payout) -> String {
 }
 
 /// Beyond the limit, none is stored, so the new incarnation becomes the first branch.
-fn store_branches(branches: Vec<Branch>) -> Vec<Recovery> {
+fn store_branches(branches: Vec<Branch>, corrections: Corrections) -> Vec<Recovery> {
     let rows: usize = branches.iter().map(|branch| 1 + branch.added.iter().len()).sum();
-    if rows > BRANCH_ROWS {
+    if rows + corrections.rows() > BRANCH_ROWS {
         return Vec::new();
     }
-    branches.into_iter().map(Recovery::Branch).collect()
+    branches.into_iter().map(Recovery::Branch).chain([Recovery::Corrections(corrections)]).collect()
 }
 
 fn describe_fork(backup: &State, later: &State) -> Vec<Difference> {

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::branches::Branch;
+use super::branches::{Branch, Corrections};
 use super::report::{Difference, Finding, Subject};
 use crate::base::format::{format_utc, pluralize};
 use crate::checks::service::Endpoint;
@@ -101,6 +101,9 @@ pub enum Recovery {
     /// Stored for the next restore.
     #[n(24)]
     Branch(#[n(0)] Branch),
+    /// Stored for the next restore.
+    #[n(25)]
+    Corrections(#[n(0)] Corrections),
 }
 
 /// The claims of a member since the backup, as one.
@@ -122,7 +125,7 @@ impl Recovery {
     /// The line of the report for this step.
     fn difference(&self, now_ms: u64) -> Option<Difference> {
         Some(match self {
-            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) => return None,
+            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) | Self::Corrections(_) => return None,
             Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
             Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
                 Difference::applied(Subject::KeyReplacements, old, format!("by {by}"))
@@ -228,6 +231,7 @@ impl State {
             Recovery::Credit(node, points) => return self.issue_again(*node, *points, "not yet paid", fx),
             Recovery::CompensationKey(paid) => self.meta.compensated.add(*paid),
             Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
+            Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

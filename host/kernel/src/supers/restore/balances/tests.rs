@@ -4,7 +4,8 @@ use super::*;
 use crate::base::envelope::{CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::base::random::Random;
 use crate::points::compensate::PaidKey;
-use crate::points::payout::tests::{close, return_rows, with_address};
+use crate::points::payout::tests::{close, close_with, return_rows, with_address};
+use crate::points::payout::{CutOff, PayoutRequest};
 use crate::scripts::world::{World, node};
 use crate::signed::tests::id;
 use crate::{
@@ -15,6 +16,7 @@ use crate::{
 fn restored(backup: &World, genesis: u8, files: Option<&World>) -> World {
     let mut world = backup.clone();
     world.restore_backup(genesis, files);
+    world.now_ms = world.state.meta.stamp_ms;
     world.start_restored();
     world.operate("", Operation::ConfirmRestore).reply.unwrap();
     world
@@ -42,30 +44,59 @@ fn spent_twice(world: &World) -> i64 {
     conflicts.filter_map(|it| it.points).map(|points| points.0).sum()
 }
 
+/// A random credit, claim or payout. Returns the key, and the changes of its earned, claimed and paid points.
+fn move_points(world: &mut World, random: &mut Random, number: usize) -> (u8, [i64; 3]) {
+    let (key, points) = (1 + random.index(4) as u8, 1 + random.index(1_000) as i64);
+    let Some(member) = world.state.members.get(&id(key)).cloned() else {
+        // This is more than all sides together spend.
+        give(world, key, 100_000);
+        world.sign_for(PAYOUT_ADDRESS_TYPE, &[key], key, 1, r#""address":"bank""#);
+        return (key, [100_000, 0, 0]);
+    };
+    match random.index(3) {
+        0 => {
+            world.settle_rounds(1);
+            let sequence = member.profile.claim.as_ref().map_or(1, |last| last.sequence + 1);
+            world.sign_for(CLAIM_TYPE, &[key], key, sequence, &format!(r#""amount":{points}"#));
+            (key, [-points, points, 0])
+        }
+        1 => {
+            let until = CutOff::new(0, world.state.payouts.len() as u32, [(member.profile.number, Points(points))]);
+            close_with(world, PayoutRequest { until: Some(until), ..PayoutRequest::new(&number.to_string(), 0) });
+            (key, [-points, 0, points])
+        }
+        _ => {
+            give(world, key, points);
+            (key, [points, 0, 0])
+        }
+    }
+}
+
 #[test]
 fn any_backup_with_any_files_has_each_point_of_both_once() {
     for seed in 0..4 {
-        let mut random = Random::new(seed);
-        // Each copy of the cluster comes with the credits that it knows, by their numbers.
-        let mut copies = vec![(World::with_keys(&[]), BTreeMap::<usize, (u8, i64)>::new())];
+        let (mut random, mut first) = (Random::new(seed), World::create(Settings::default(), &[]));
+        first.checks_proofs = true;
+        // Each copy of the cluster comes with the movements that it knows, by their numbers.
+        let mut copies = vec![(first, BTreeMap::<usize, (u8, [i64; 3])>::new())];
         for genesis in 100..125 {
-            let (backup, mut credits) = copies[random.index(copies.len())].clone();
+            let (backup, mut ledger) = copies[random.index(copies.len())].clone();
             let mut files = None;
             if random.index(4) > 0 {
-                let (other, its_credits) = &copies[random.index(copies.len())];
-                credits.extend(its_credits);
+                let (other, its_ledger) = &copies[random.index(copies.len())];
+                ledger.extend(its_ledger);
                 files = Some(other).filter(|other| other.state.complements(&backup.state));
             }
             let mut world = restored(&backup, genesis, files);
             for key in 1..=4 {
-                let due: i64 = credits.values().filter(|(to, _)| *to == key).map(|(_, points)| points).sum();
-                assert_eq!(earned(&world, key), due, "seed {seed}, restore {genesis}, key {key}");
+                let sum = |at: usize| ledger.values().filter(|it| it.0 == key).map(|it| it.1[at]).sum::<i64>();
+                let found = [earned(&world, key), world.balance(key)];
+                assert_eq!(found, [sum(0), sum(1)], "seed {seed}, restore {genesis}, key {key}");
             }
+            assert_eq!(world.state.paid_points().0, ledger.values().map(|it| it.1[2]).sum::<i64>());
             for _ in 0..2 {
-                let (key, points) = (1 + random.index(4) as u8, 1 + random.index(1_000) as i64);
-                give(&mut world, key, points);
-                credits.insert(copies.len(), (key, points));
-                copies.push((world.clone(), credits.clone()));
+                ledger.insert(copies.len(), move_points(&mut world, &mut random, copies.len()));
+                copies.push((world.clone(), ledger.clone()));
             }
         }
     }
@@ -96,7 +127,7 @@ fn different_payouts_of_one_name_both_count_and_points_that_both_paid_are_report
     let world = restored(&backup, 101, Some(&files));
     assert!(world.state.payouts[&2].name.starts_with("march-"));
     assert_eq!([earned(&world, 1), world.state.paid_points().0, spent_twice(&world)], [0, 45, 13]);
-    for side in [&backup, &files] {
+    for side in [&backup, &files, &restored(&backup, 103, Some(&files))] {
         let again = restored(side, 102, Some(&world));
         assert_eq!([earned(&again, 1), again.state.paid_points().0, spent_twice(&again)], [0, 45, 0]);
     }
@@ -150,7 +181,9 @@ fn points_that_a_restore_at_level_7_lost_come_back_with_the_newer_backup_once() 
         files.now_ms = newer.now_ms;
         files.apply(Command::Restore(Box::new(restore))).reply.unwrap();
         give(&mut files, 1, compensated);
-        for (genesis, backup) in (100..).zip([&newer, &older, &newer]) {
+        let twin = restored(&newer, 97, Some(&files));
+        files = restored(&older, 98, Some(&files));
+        for (genesis, backup) in (100..).zip([&newer, &older, &newer, &twin]) {
             files = restored(backup, genesis, Some(&files));
             assert_eq!([earned(&files, 1), earned(&files, 2)], [110, 20], "restore {genesis}");
         }
