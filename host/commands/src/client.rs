@@ -32,7 +32,7 @@ use kernel::base::plain;
 use key::ReaderKey;
 pub(crate) use key::key_token;
 use password::basic_authorization;
-pub use password::without_password;
+pub(crate) use password::without_password;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
 use rest::input::NOTE_HEADER;
@@ -144,6 +144,10 @@ impl ApiClient {
             key: None,
             read_level: None,
         }
+    }
+
+    pub(crate) const fn has_proxy_password(&self) -> bool {
+        self.proxy_password.is_some()
     }
 
     pub(crate) fn authorized(self, token: Option<Token>) -> Self {

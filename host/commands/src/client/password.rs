@@ -15,7 +15,7 @@ pub(super) fn basic_authorization(url: &Uri) -> Option<HeaderValue> {
 }
 
 /// A URL for messages. It need not be valid.
-pub fn without_password(url: &str) -> String {
+pub(crate) fn without_password(url: &str) -> String {
     let Some((start, rest)) = url.rsplit_once('@') else { return url.into() };
     start.split_once("://").map_or_else(|| rest.into(), |(scheme, _)| format!("{scheme}://{rest}"))
 }

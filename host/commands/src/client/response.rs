@@ -80,7 +80,8 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
         Ok(Value::Null) | Err(_) if status == 401 => Err(Failure::new(
             "a proxy asks for its own password, or refuses the one in the URL",
             "give https://USER:PASSWORD@HOST in --api, or in PINGWARD_API to hide it from other users",
-        )),
+        )
+        .with("cause", "proxy_password")),
         Ok(body) => {
             let message = text(&body, "detail").or_else(|| text(&body, "title"));
             Err(Failure {

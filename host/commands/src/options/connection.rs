@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 
 use super::output::OutputOptions;
 use super::resolve;
-use crate::client::{ApiClient, Token};
+use crate::client::{ApiClient, Token, without_password};
 use crate::failure::Failure;
 use crate::signed::Signer;
 use crate::super_url;
@@ -109,7 +109,7 @@ impl ConnectionOptions {
             return Ok(vec![Self { config: None, implied_config: None, ..self.clone() }.api()?]);
         };
         let token = self.token(Rights::Optional, &env)?.map(Token::only_on_request);
-        urls.iter().map(|url| Ok(ApiClient::url(url)?.authorized(token.clone()))).collect()
+        urls.iter().map(|url| Ok(env.client(url)?.authorized(token.clone()))).collect()
     }
 
     fn connect(&self, peer: Peer, rights: Rights) -> Result<ApiClient, Failure> {
@@ -181,7 +181,11 @@ impl ConnectionOptions {
     pub fn as_typed(&self) -> String {
         let path = |file: Option<&Path>| file.map(|file| file.display().to_string());
         let (config, token_file) = (path(self.config_file()), path(self.token_file.as_deref()));
-        let options = [("config", config), ("api", self.api.first().cloned()), ("token-file", token_file)];
+        let options = [
+            ("config", config),
+            ("api", self.api.first().map(|url| without_password(url))),
+            ("token-file", token_file),
+        ];
         options
             .into_iter()
             .filter_map(|(name, value)| Some(format!(" --{name} {}", api::text::shell_word(&value?))))

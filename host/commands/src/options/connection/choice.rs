@@ -41,6 +41,13 @@ impl Environment {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         Self { api: variable("PINGWARD_API"), token: variable("PINGWARD_TOKEN"), default_config: DEFAULT_CONFIG.into() }
     }
+
+    /// A client for a URL. If the variable names the same address, its password for a proxy applies too.
+    pub(super) fn client(&self, url: &str) -> Result<ApiClient, Failure> {
+        let api = ApiClient::url(url)?;
+        let usual = self.api.as_deref().and_then(|usual| ApiClient::url(usual).ok());
+        Ok(usual.filter(|usual| !api.has_proxy_password() && usual.address() == api.address()).unwrap_or(api))
+    }
 }
 
 impl ConnectionOptions {
@@ -59,9 +66,9 @@ impl ConnectionOptions {
             Rights::Required | Rights::Optional => self.config.clone(),
         };
         match (url, token, config_file) {
-            (Some(url), None, Some(file)) => with_admin_token(ApiClient::url(url)?, &load(&file)?, rights),
+            (Some(url), None, Some(file)) => with_admin_token(env.client(url)?, &load(&file)?, rights),
             (Some(url), token, _) => {
-                let api = ApiClient::url(url)?;
+                let api = env.client(url)?;
                 // The variable's token belongs to the variable's address, or else to the supers that one asks.
                 let is_expected = match &env.api {
                     Some(usual) => ApiClient::url(usual).is_ok_and(|usual| usual.address() == api.address()),
@@ -142,7 +149,7 @@ fn followers_super(
     }
     match (super_url::find(config), &env.api) {
         // Another machine has chosen this address.
-        (Ok(url), _) => Ok(ApiClient::url(&url)?.authorized(token.map(Token::only_on_request))),
+        (Ok(url), _) => Ok(env.client(&url)?.authorized(token.map(Token::only_on_request))),
         (Err(_), Some(url)) => Ok(ApiClient::url(url)?.authorized(token)),
         (Err(failure), None) => Err(failure),
     }
@@ -164,7 +171,7 @@ fn own_node(config: &Config, token: Option<Token>, env: &Environment) -> Result<
         return Ok(own_port(config)?.authorized(token));
     }
     match config.public_url.clone().or_else(|| env.api.clone()) {
-        Some(url) => Ok(ApiClient::url(&url)?.authorized(token)),
+        Some(url) => Ok(env.client(&url)?.authorized(token)),
         None if is_named => Err(Failure::usage(
             format!("{} names no URL to which the token could be sent", config.file.display()),
             "add --api URL, or leave out the token to use the admin socket",

@@ -118,3 +118,14 @@ fn a_suggested_command_repeats_the_options_for_a_shell() {
     let options = Line::parse_from(["test", "--api", "a:1", "--config", "my node's/node.toml"]).connection;
     assert_eq!(options.as_typed(), r" --config 'my node'\''s/node.toml' --api a:1");
 }
+
+#[test]
+fn the_password_of_a_proxy_goes_only_to_its_address_and_into_no_output() {
+    let url = "https://ann:secret@ward.example.org";
+    let env = Environment { api: Some(url.into()), ..Environment::default() };
+    assert!(env.client("https://ward.example.org/").unwrap().has_proxy_password());
+    for other in ["http://ward.example.org", "https://other.example.org"] {
+        assert!(!env.client(other).unwrap().has_proxy_password(), "{other}");
+    }
+    assert!(!Line::parse_from(["test", "--api", url]).connection.as_typed().contains("secret"));
+}

@@ -29,6 +29,12 @@ pub(super) async fn check_supers(urls: &[String]) -> Finding {
         let request = async { ApiClient::url(url)?.download("/livez", &mut |_| Ok(())).await };
         let why = match timeout(ANSWER_TIMEOUT, request).await {
             Ok(Ok(_)) => return Finding::ok("url", format!("a super's API and console answer at {url}")),
+            Ok(Err(failure)) if failure.fact("cause").is_some_and(|cause| cause == "proxy_password") => {
+                return Finding::ok(
+                    "url",
+                    format!("a proxy answers at {url}; commands need its password in PINGWARD_API"),
+                );
+            }
             Ok(Err(failure)) => failure.message,
             Err(_) => format!("no answer within {} s", ANSWER_TIMEOUT.as_secs()),
         };
