@@ -227,7 +227,7 @@ fn inspect_shows_components_that_admission_would_reject() {
         (inspection.size, inspection.digest, inspection.revision),
         (BAN_STRIKES.len(), Digest::of(BAN_STRIKES), None)
     );
-    assert_eq!(inspection.describe_result.unwrap().reasons.len(), 7);
+    assert_eq!(inspection.describe_result.unwrap().reasons.len(), 8);
 
     let inspection = inspect(engine(), BAN_STRIKES, "[]", &limits).unwrap();
     assert!(inspection.describe_result.unwrap_err().to_string().contains("no JSON object"));
