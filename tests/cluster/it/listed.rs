@@ -222,7 +222,8 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
 
     let follower = Site::of_follower(folder.path(), "mine", &site);
     as_owner("owner replace-key mine --yes --new-key ../mine/node.key");
-    until("the new key", || find_member(api, "mine").filter(|node| node["node"] != before["node"]));
+    let waiting = until("the new key", || find_member(api, "mine").filter(|node| node["node"] != before["node"]));
+    assert!(waiting["outdated"].is_null(), "{waiting}");
     let _follower = follower.start();
     until("a ping of the follower", || {
         try_get(&follower.api, "/v1/status").filter(|status| status["presence"] == "up")
