@@ -34,8 +34,6 @@ fn start_losing_proxy(to: &str, lost: &'static str) -> String {
 fn a_sync_whose_answer_is_lost_reports_what_it_applied() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");
-    let run =
-        |line: &str| -> Value { serde_json::from_str(&site.run_ok(&line.split(' ').collect::<Vec<_>>())).unwrap() };
     std::fs::write(site.folder.join("list"), "http://127.0.0.1/a\nhttp://127.0.0.1/b\n").unwrap();
     let proxy = start_losing_proxy(site.api.trim_start_matches("http://"), r#""dry_run":false,"repeated":false"#);
     let line = format!("nodes sync list --yes --json --api {proxy} --token-file data/admin.token");
