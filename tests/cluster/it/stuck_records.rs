@@ -47,7 +47,9 @@ fn the_command_in_the_alert_gets_all_waiting_batches_sealed() {
     });
     let follow_hint = || -> String {
         let commands = hint.split('`').filter_map(|text| text.strip_prefix("pingward "));
-        commands.map(|command| site.run_ok(&command.split(' ').collect::<Vec<_>>())).collect()
+        commands
+            .map(|command| site.run_ok(&command.split(' ').chain(["--config", "node.toml"]).collect::<Vec<_>>()))
+            .collect()
     };
     let printed = follow_hint();
     assert!(printed.contains("batches stuck") && printed.contains("retrying 3 batches"), "{printed}");
