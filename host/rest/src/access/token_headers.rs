@@ -3,21 +3,25 @@
 use api::problem::{Code, Problem};
 use axum::http::{HeaderMap, header};
 
-/// Request header with the token, in place of `Authorization`. An empty value stands for no token.
+/// Request header with the token, in place of `Authorization`. With an empty value, `Authorization` still counts,
+/// because a proxy may add a token for the console's visitors.
 pub const TOKEN_HEADER: &str = "pingward-token";
 
 /// Whether the client leaves the header `Authorization` to a proxy.
 pub(crate) fn leaves_authorization_to_proxy(headers: &HeaderMap) -> bool {
-    headers.contains_key(TOKEN_HEADER)
-        || authorization(headers).is_some_and(|(scheme, _)| !scheme.eq_ignore_ascii_case("bearer"))
+    headers.contains_key(TOKEN_HEADER) || has_other_scheme(headers)
+}
+
+fn has_other_scheme(headers: &HeaderMap) -> bool {
+    authorization(headers).is_some_and(|(scheme, _)| !scheme.eq_ignore_ascii_case("bearer"))
 }
 
 pub(super) fn read_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
-    if let Some(value) = headers.get(TOKEN_HEADER) {
+    if let Some(value) = headers.get(TOKEN_HEADER).filter(|value| !value.is_empty()) {
         let token = value.to_str().map_err(|_| Problem::new(Code::BadToken, "the token has invalid characters"))?;
-        return Ok(Some(token.trim()).filter(|token| !token.is_empty()));
+        return Ok(Some(token.trim()));
     }
-    if !headers.contains_key(header::AUTHORIZATION) || leaves_authorization_to_proxy(headers) {
+    if !headers.contains_key(header::AUTHORIZATION) || has_other_scheme(headers) {
         return Ok(None);
     }
     match authorization(headers) {
@@ -59,7 +63,12 @@ mod tests {
         assert_eq!(read("Basic abc", None), Ok(None));
         for of_proxy in ["Basic abc", "Bearer abc"] {
             assert_eq!(read(of_proxy, Some("own")), Ok(Some("own".to_owned())));
-            assert_eq!(read(of_proxy, Some("")), Ok(None));
         }
+        assert_eq!(read("Basic abc", Some("")), Ok(None));
+    }
+
+    #[test]
+    fn a_proxy_can_add_a_token_for_visitors_of_the_console() {
+        assert_eq!(read("Bearer abc", Some("")), Ok(Some("abc".to_owned())));
     }
 }
