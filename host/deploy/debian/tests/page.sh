@@ -38,7 +38,8 @@ prepare_machines() {
 
     install -D "$tests/certbot" /tmp/certbot/usr/bin/certbot
     install -d /tmp/certbot/DEBIAN
-    printf '%s\n' 'Package: certbot' 'Version: 99' 'Architecture: all' >/tmp/certbot/DEBIAN/control
+    printf '%s\n' 'Package: certbot' 'Version: 99' 'Architecture: all' 'Maintainer: test' 'Description: stand-in' \
+        >/tmp/certbot/DEBIAN/control
     dpkg-deb --build /tmp/certbot
     dpkg --install /tmp/certbot.deb
     for name in chat smtp; do certbot certonly --standalone --domain $name.example.org --deploy-hook true; done
