@@ -3,7 +3,6 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::base::random::Random;
-use crate::points::compensate::PaidKey;
 use crate::points::payout::tests::{close, close_with, return_rows, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
 use crate::scripts::world::{World, node};
@@ -157,12 +156,15 @@ fn after_a_fork_the_backups_decisions_stay_and_the_files_add_members_and_protect
 #[test]
 fn a_recovered_compensation_cannot_be_repeated_and_one_that_both_sides_paid_is_reported() {
     let (mut backup, mut files) = fork();
-    let paid = |key: &[u8], now_ms| PaidKey { key: Digest::of(key), round: RoundId(1), now_ms };
-    backup.state.meta.compensated.add(paid(b"both", 1));
-    files.state.meta.compensated.0.extend([paid(b"both", 2), paid(b"later", 3)]);
-    let world = restored(&backup, 101, Some(&files));
-    assert_eq!(world.state.meta.compensated.0, [paid(b"both", 1), paid(b"later", 3)]);
-    assert_eq!(world.findings(false), [(Subject::Conflicts, 1)]);
+    let pay = |world: &mut World, key: &[u8]| {
+        let line = Compensation { node: id(1), points: Points(5), round: RoundId(0), reason: String::new() };
+        world.operate("", Operation::CompensateOnce { key: Digest::of(key), lines: vec![line] }).reply.is_ok()
+    };
+    files.now_ms += 1_000;
+    assert!(pay(&mut backup, b"both") && pay(&mut files, b"both") && pay(&mut files, b"later"));
+    let mut world = restored(&backup, 101, Some(&files));
+    assert!(!pay(&mut world, b"later"));
+    assert_eq!(world.findings(false), [(Subject::Conflicts, 2)], "the fork, and the compensation");
 }
 
 #[test]
