@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 use std::{io, mem};
 
 use kernel::time::clock::StateTime;
-use kernel::{ClusterEvent, Command, LogIndex, Outcome, Rejection, Reply, RoundId, RowWrite, SharedRows, State};
+use kernel::{
+    ClusterEvent, Command, LogIndex, Operation, Outcome, Rejection, Reply, RoundId, RowWrite, SharedRows, State,
+};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
@@ -123,6 +125,14 @@ struct EntryBatch {
 }
 
 impl EntryBatch {
+    /// Whether it has an operation that can change all members of a list or of a payout.
+    fn has_bulk_operation(&self) -> bool {
+        self.entries.iter().any(|(entry, _)| {
+            let EntryPayload::Normal(Proposal(command)) = &entry.payload else { return false };
+            matches!(command.operation(), Some(Operation::SyncList(_) | Operation::ReturnPayout { .. }))
+        })
+    }
+
     fn has_settlement(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
             matches!(&entry.payload, EntryPayload::Normal(Proposal(command)) if matches!(**command, Command::Settle(_)))
@@ -320,6 +330,7 @@ impl Shared {
         if batch.bytes <= SMALL_BATCH_BYTES
             && !batch.needs_checkpoint
             && !batch.has_settlement()
+            && !batch.has_bulk_operation()
             && let Some(update) = self.state.try_update()
         {
             return self.apply(batch, update).map(|()| None);
@@ -474,7 +485,13 @@ impl RaftStateMachine<Types> for Machine {
                 let shared = Arc::clone(&self.shared);
                 let apply = move || {
                     let state = &shared.state;
-                    let update = if batch.has_settlement() { state.update_all_members() } else { state.update() };
+                    let update = if batch.has_bulk_operation() {
+                        state.update_copy()
+                    } else if batch.has_settlement() {
+                        state.update_all_members()
+                    } else {
+                        state.update()
+                    };
                     shared.apply(batch, update)
                 };
                 self.shared.blocking.run(apply).await?;

@@ -66,7 +66,8 @@ impl StateLock {
         if members < COPY_FROM_MEMBERS { self.update() } else { self.update_copy() }
     }
 
-    fn update_copy(&self) -> StateUpdate<'_> {
+    /// Begins an update that may take seconds, during which readers see the previous state.
+    pub fn update_copy(&self) -> StateUpdate<'_> {
         let writer = self.writer.lock();
         StateUpdate { target: Target::Copy(Box::new(self.read().clone()), &self.state), _writer: writer }
     }
