@@ -18,9 +18,9 @@ on() {
     commands=${commands//NODE=super-2 HOST=ward2/NODE=super-$machine HOST=ward$machine}
     commands=${commands//interval_ms=60000/interval_ms=1000}
     echo "$SECONDS s, machine $machine: $heading"
-    (cd /tmp && bash -euo pipefail -c "source /tmp/shell-$machine
+    env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
         $commands
-        echo \"cd \$PWD; NODE=\${NODE:-} HOST=\${HOST:-}\" >/tmp/shell-$machine") </dev/null >/tmp/page.log 2>&1
+        echo \"cd \$PWD; NODE=\${NODE:-} HOST=\${HOST:-}\" >/tmp/shell-$machine" </dev/null >/tmp/page.log 2>&1
     blocks_run[$heading $block]=1
 }
 
