@@ -89,7 +89,7 @@ pub const ROUTES: &[Route<App>] = &[
     || routes!(Auditor: cluster::members, Admin: cluster::add),
     || routes!(Auditor: cluster::state),
     || routes!(Auditor: cluster::backup::backup),
-    || routes!(Auditor: cluster::backup::report),
+    || routes!(Operator: cluster::backup::report),
     || routes!(Auditor: cluster::restore::status),
     || routes!(Admin: cluster::restore::confirm),
     || routes!(Admin: cluster::remove),
