@@ -15,7 +15,7 @@ fn page(name: &str) -> String {
     std::fs::read_to_string(repository().join("host/docs").join(name)).unwrap()
 }
 
-/// Stands in for a super, which would need long to check so many servers.
+/// Stands in for a super, which would take long to check a pool of this size.
 fn serve_large_pool() -> WebServer {
     let entry = |n: u32| {
         let (node, host) = (key_of("large", &n.to_string()).to_string(), Ipv4Addr::from(0x7f01_0000 + n).to_string());
