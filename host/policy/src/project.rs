@@ -88,15 +88,15 @@ const JS_FILES: [(&str, &str); 3] =
 macro_rules! template {
     ($folder:literal, $manifest:literal, $source:literal) => {
         Template {
-            manifest: include_str!(concat!("../embedded/plugins/", $folder, "/", $manifest)),
-            source: include_str!(concat!("../embedded/plugins/", $folder, "/", $source)),
+            manifest: include_str!(concat!("../embedded/plugins/templates/", $folder, "/", $manifest)),
+            source: include_str!(concat!("../embedded/plugins/templates/", $folder, "/", $source)),
         }
     };
 }
 
 macro_rules! page {
     ($folder:literal) => {
-        include_str!(concat!("../embedded/plugins/", $folder, "/README.md"))
+        include_str!(concat!("../embedded/plugins/templates/", $folder, "/README.md"))
     };
 }
 
@@ -108,28 +108,28 @@ struct Template {
 
 const fn template(slot: Slot, language: Language) -> Template {
     match (slot, language) {
-        (Slot::Ban, Language::Rust) => template!("template", "manifest.toml", "src/lib.rs"),
-        (Slot::Reward, Language::Rust) => template!("template-reward", "manifest.toml", "src/lib.rs"),
-        (Slot::Signing, Language::Rust) => template!("template-signing", "manifest.toml", "src/lib.rs"),
-        (Slot::Check, Language::Rust) => template!("template-check", "manifest.toml", "src/lib.rs"),
-        (Slot::Ban, Language::C) => template!("template-c", "pingward.toml", "rule.c"),
-        (Slot::Reward, Language::C) => template!("template-reward-c", "pingward.toml", "rule.c"),
-        (Slot::Signing, Language::C) => template!("template-signing-c", "pingward.toml", "rule.c"),
-        (Slot::Check, Language::C) => template!("template-check-c", "pingward.toml", "rule.c"),
-        (Slot::Ban, Language::JavaScript) => template!("template-js", "package.json", "rule.js"),
-        (Slot::Reward, Language::JavaScript) => template!("template-reward-js", "package.json", "rule.js"),
-        (Slot::Signing, Language::JavaScript) => template!("template-signing-js", "package.json", "rule.js"),
-        (Slot::Check, Language::JavaScript) => template!("template-check-js", "package.json", "rule.js"),
+        (Slot::Ban, Language::Rust) => template!("ban-rust", "manifest.toml", "src/lib.rs"),
+        (Slot::Reward, Language::Rust) => template!("reward-rust", "manifest.toml", "src/lib.rs"),
+        (Slot::Signing, Language::Rust) => template!("signing-rust", "manifest.toml", "src/lib.rs"),
+        (Slot::Check, Language::Rust) => template!("check-rust", "manifest.toml", "src/lib.rs"),
+        (Slot::Ban, Language::C) => template!("ban-c", "pingward.toml", "rule.c"),
+        (Slot::Reward, Language::C) => template!("reward-c", "pingward.toml", "rule.c"),
+        (Slot::Signing, Language::C) => template!("signing-c", "pingward.toml", "rule.c"),
+        (Slot::Check, Language::C) => template!("check-c", "pingward.toml", "rule.c"),
+        (Slot::Ban, Language::JavaScript) => template!("ban-js", "package.json", "rule.js"),
+        (Slot::Reward, Language::JavaScript) => template!("reward-js", "package.json", "rule.js"),
+        (Slot::Signing, Language::JavaScript) => template!("signing-js", "package.json", "rule.js"),
+        (Slot::Check, Language::JavaScript) => template!("check-js", "package.json", "rule.js"),
     }
 }
 
 /// The placeholder name in a slot's templates, and the template's cases.
 const fn cases(slot: Slot) -> (&'static str, &'static str) {
     match slot {
-        Slot::Ban => ("my-ban-rule", include_str!("../embedded/plugins/template/cases.toml")),
-        Slot::Reward => ("my-reward-rule", include_str!("../embedded/plugins/template-reward/cases.toml")),
-        Slot::Signing => ("my-signing-rule", include_str!("../embedded/plugins/template-signing/cases.toml")),
-        Slot::Check => ("my-check", include_str!("../embedded/plugins/template-check/cases.toml")),
+        Slot::Ban => ("my-ban-rule", include_str!("../embedded/plugins/templates/ban-rust/cases.toml")),
+        Slot::Reward => ("my-reward-rule", include_str!("../embedded/plugins/templates/reward-rust/cases.toml")),
+        Slot::Signing => ("my-signing-rule", include_str!("../embedded/plugins/templates/signing-rust/cases.toml")),
+        Slot::Check => ("my-check", include_str!("../embedded/plugins/templates/check-rust/cases.toml")),
     }
 }
 
@@ -189,7 +189,7 @@ type Files = Vec<(PathBuf, String)>;
 
 fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
     let template = template(slot, Language::Rust);
-    let manifest = template.manifest.replace(cases(slot).0, name).replace("../sdk", &format!("pingward/{SDK}"));
+    let manifest = template.manifest.replace(cases(slot).0, name).replace("../../sdk", &format!("pingward/{SDK}"));
     let workspace_table =
         "# Keep this project and its SDK out of any surrounding workspace.\n[workspace]\nexclude = [\"pingward\"]\n";
     let mut files = vec![
@@ -211,15 +211,12 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
 
 fn c(slot: Slot, name: &str) -> Files {
     let template = template(slot, Language::C);
-    let manifest = template.manifest.replace("sdk = \"../sdk-c\"\nwit = \"../../wit/policy.wit\"\n", "");
+    let manifest = template.manifest.replace("sdk = \"../../sdk-c\"\nwit = \"../../../wit/policy.wit\"\n", "");
     let mut files = vec![
         ("pingward.toml".into(), manifest.replace(cases(slot).0, name)),
         ("rule.c".into(), template.source.into()),
-        (
-            "README.md".into(),
-            readme([page!("template-c"), page!("template-signing-c"), page!("template-check-c")], slot, name),
-        ),
-        ("compile_flags.txt".into(), include_str!("../embedded/plugins/template-c/compile_flags.txt").into()),
+        ("README.md".into(), readme([page!("ban-c"), page!("signing-c"), page!("check-c")], slot, name)),
+        ("compile_flags.txt".into(), include_str!("../embedded/plugins/templates/ban-c/compile_flags.txt").into()),
         (".gitignore".into(), "/target\n/*.wasm\n".into()),
     ];
     files.extend(sdk("plugins/sdk-c/", &C_FILES));
@@ -229,17 +226,14 @@ fn c(slot: Slot, name: &str) -> Files {
 fn javascript(slot: Slot, name: &str) -> Files {
     let template = template(slot, Language::JavaScript);
     let manifest =
-        template.manifest.replace("    \"sdk\": \"../sdk-js\",\n    \"wit\": \"../../wit/policy.wit\",\n", "");
-    let lock = include_str!("../embedded/plugins/template-js/package-lock.json");
+        template.manifest.replace("    \"sdk\": \"../../sdk-js\",\n    \"wit\": \"../../../wit/policy.wit\",\n", "");
+    let lock = include_str!("../embedded/plugins/templates/ban-js/package-lock.json");
     let mut files = vec![
         ("package.json".into(), manifest.replace(cases(slot).0, name)),
         ("package-lock.json".into(), lock.replace(cases(Slot::Ban).0, name)),
         ("rule.js".into(), template.source.into()),
-        ("tsconfig.json".into(), include_str!("../embedded/plugins/template-js/tsconfig.json").into()),
-        (
-            "README.md".into(),
-            readme([page!("template-js"), page!("template-signing-js"), page!("template-check-js")], slot, name),
-        ),
+        ("tsconfig.json".into(), include_str!("../embedded/plugins/templates/ban-js/tsconfig.json").into()),
+        ("README.md".into(), readme([page!("ban-js"), page!("signing-js"), page!("check-js")], slot, name)),
         (".gitignore".into(), "/node_modules\n/target\n/*.wasm\n".into()),
     ];
     files.extend(sdk("plugins/sdk-js/", &JS_FILES));

@@ -198,10 +198,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/check-http", &["pingward-sdk"]),
     ("plugins/check-tcp", &["pingward-sdk"]),
     ("plugins/check-ntp", &["pingward-sdk"]),
-    ("plugins/template", &["pingward-sdk"]),
-    ("plugins/template-reward", &["pingward-sdk"]),
-    ("plugins/template-signing", &["pingward-sdk"]),
-    ("plugins/template-check", &["pingward-sdk"]),
+    ("plugins/templates/ban-rust", &["pingward-sdk"]),
+    ("plugins/templates/reward-rust", &["pingward-sdk"]),
+    ("plugins/templates/signing-rust", &["pingward-sdk"]),
+    ("plugins/templates/check-rust", &["pingward-sdk"]),
     ("plugins/cookbook/ntp-pool", &["pingward-sdk"]),
     ("plugins/cookbook/cosmos-window", &["pingward-sdk"]),
     ("plugins/cookbook/storj-online", &["pingward-sdk"]),
@@ -339,7 +339,7 @@ fn every_crate_inherits_lints_and_versions_from_the_workspace() {
     for (folder, manifest) in members() {
         let lints = table(&manifest, "lints").and_then(|t| t.get("workspace")).and_then(Value::as_bool);
         // Templates are copied to projects outside this workspace, which cannot inherit its lints.
-        if !folder.starts_with("plugins/template") {
+        if !folder.starts_with("plugins/templates/") {
             assert_eq!(lints, Some(true), "{folder}: add [lints] workspace = true");
         }
         for kind in ["dependencies", "dev-dependencies", "build-dependencies"] {
