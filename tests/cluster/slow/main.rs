@@ -9,10 +9,10 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../../../host/policy/tests/compile/bombs.rs"]
+#[path = "../../../host/policies/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
-#[path = "../../../host/node/src/tests/rest/event_source.rs"]
+#[path = "../../../host/roles/node/src/tests/rest/event_source.rs"]
 mod event_source;
 
 mod address_filter;

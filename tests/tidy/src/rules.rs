@@ -57,9 +57,9 @@ const ANY_HOST_CRATE: &str = "host/*";
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/kernel", &[]),
     ("host/wire", &["kernel"]),
-    ("host/store", &["kernel"]),
+    ("host/storage/store", &["kernel"]),
     (
-        "host/policy",
+        "host/policies/policy",
         &[
             "kernel",
             "pingward-sdk",
@@ -87,12 +87,12 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "network-share",
         ],
     ),
-    ("host/probe", &["kernel", "wire"]),
-    ("host/profile", &[]),
-    ("host/raft", &["kernel", "wire", "store"]),
-    ("host/config", &["kernel"]),
+    ("host/policies/probe", &["kernel", "wire"]),
+    ("host/process/profile", &[]),
+    ("host/storage/raft", &["kernel", "wire", "store"]),
+    ("host/process/config", &["kernel"]),
     (
-        "host/api",
+        "host/http/api",
         &[
             "kernel",
             "wire",
@@ -123,24 +123,24 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "check-dns",
         ],
     ),
-    ("host/net", &["kernel", "wire", "store", "config", "api"]),
-    ("host/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
-    ("host/server", &["kernel", "store", "config", "api", "net", "rest"]),
-    ("host/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
-    ("host/follower", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "records"]),
-    ("host/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),
-    ("host/compiler", &["kernel", "policy", "config", "net"]),
+    ("host/process/net", &["kernel", "wire", "store", "config", "api"]),
+    ("host/http/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
+    ("host/process/server", &["kernel", "store", "config", "api", "net", "rest"]),
+    ("host/roles/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
+    ("host/roles/follower", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "records"]),
+    ("host/roles/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),
+    ("host/policies/compiler", &["kernel", "policy", "config", "net"]),
     (
-        "host/validator",
+        "host/roles/validator",
         &["kernel", "wire", "store", "policy", "config", "api", "net", "rest", "server", "records", "compiler"],
     ),
     (
-        "host/supernode",
+        "host/roles/supernode",
         &["kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "net", "rest", "server", "compiler"],
     ),
-    ("host/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
+    ("host/http/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
     (
-        "host/node",
+        "host/roles/node",
         &[
             "kernel",
             "wire",
@@ -401,7 +401,7 @@ fn the_wasm_engine_has_all_security_fixes() {
         parts[0] == 48 && (parts[1], parts[2]) >= (0, 11),
         "wasmtime {version} is older than 48.0.11, or not version 48"
     );
-    let engine = std::fs::read_to_string(root().join("host/policy/src/engine.rs")).unwrap();
+    let engine = std::fs::read_to_string(root().join("host/policies/policy/src/engine.rs")).unwrap();
     assert!(engine.contains(&format!("\"wasmtime {version}\"")), "`engine_name` does not contain wasmtime {version}");
 }
 
@@ -419,7 +419,7 @@ fn unsafe_code_is_forbidden_in_every_crate() {
         let head = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         // The generated bindings of wasmtime allow unsafe code for themselves, which `forbid` would prevent. Profiles
         // need a signal handler and an allocator, and the program sets an option of its allocator.
-        let has_unsafe_code = ["host/cli", "host/policy", "host/profile"].contains(&folder.as_str());
+        let has_unsafe_code = ["host/cli", "host/policies/policy", "host/process/profile"].contains(&folder.as_str());
         let level = if has_unsafe_code { "deny" } else { "forbid" };
         let wanted = format!("#![{level}(unsafe_code)]");
         assert!(head.contains(&wanted), "{}: add {wanted} at the start", path.display());
@@ -446,8 +446,9 @@ fn there_are_no_unfinished_parts_or_skipped_tests() {
 #[test]
 fn commands_read_input_with_a_limit() {
     let unlimited = ["fs::read(", "fs::read_to_string(", ".read_to_string(", ".read_line(", ".read_until("];
-    for path in
-        ["cli", "commands", "config"].iter().flat_map(|name| files(&root().join("host").join(name).join("src"), ".rs"))
+    for path in ["cli", "commands", "process/config"]
+        .iter()
+        .flat_map(|name| files(&root().join("host").join(name).join("src"), ".rs"))
     {
         let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
         if name.contains("test") || name.ends_with("config/src/input.rs") {
@@ -463,8 +464,7 @@ fn commands_read_input_with_a_limit() {
 
 #[test]
 fn every_metric_is_updated() {
-    let crates =
-        ["rest", "server", "follower", "validator", "supernode", "routes"].map(|name| root().join("host").join(name));
+    let crates = ["http", "process", "roles"].map(|name| root().join("host").join(name));
     let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) =
         crates.iter().flat_map(|folder| files(folder, ".rs")).partition(|path| path.ends_with("src/metrics.rs"));
     let read = |paths: Vec<PathBuf>| paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap());

@@ -120,8 +120,10 @@ mod tests {
     fn every_alias_names_a_module() {
         for (_, module) in ALIASES {
             let (name, path) = module.split_once("::").unwrap_or((module, "lib"));
-            let file = format!("../{name}/src/{}.rs", path.replace("::", "/"));
-            assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(file).exists(), "{module} has moved");
+            let file = format!("{name}/src/{}.rs", path.replace("::", "/"));
+            let host = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+            let mut parts = std::fs::read_dir(&host).unwrap().map(|part| part.unwrap().path()).chain([host]);
+            assert!(parts.any(|part| part.join(&file).exists()), "{module} has moved");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Runs the program as an owner does.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that fails may panic")]
 
-#[path = "../../../follower/examples/embed.rs"]
+#[path = "../../../roles/follower/examples/embed.rs"]
 #[expect(dead_code, reason = "a test takes the place of the example's `main`")]
 mod embed;
 
