@@ -1,5 +1,5 @@
-//! What the tests of several crates share: [`skip`] for tests that need a program, [`openapi`] for responses, and
-//! [`assert_snapshot`] for texts.
+//! What the tests of several crates share: [`skip`] for tests that need a program, [`seeds`] for tests with many cases,
+//! [`openapi`] for responses, and [`assert_snapshot`] for generated files.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
@@ -16,6 +16,20 @@ pub fn skip(reason: &str) {
     assert!(std::env::var_os("CI").is_none(), "{reason} (CI is set, so no check may be skipped)");
     // The test runner hides the output of `eprintln!` for a test that passes, but not a direct write.
     let _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
+}
+
+/// Chooses how many cases a test tries: `few` in a plain `cargo test`, `more` with `SEEDS=more`, which `.ci/run` sets,
+/// and `all` with `SEEDS=all`.
+///
+/// # Panics
+/// The variable has another value.
+pub fn seeds<T>(few: T, more: T, all: T) -> T {
+    match std::env::var("SEEDS").unwrap_or_default().as_str() {
+        "" => few,
+        "more" => more,
+        "all" => all,
+        other => panic!("SEEDS is `{other}`; set it to `more` or `all`, or unset it"),
+    }
 }
 
 /// Compares a text with a checked-in file. With the variable `PINGWARD_WRITE_SNAPSHOTS`, it writes the file first.
