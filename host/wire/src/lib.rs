@@ -32,9 +32,9 @@ pub mod version;
 pub use group_error::GroupError;
 pub use io::Io;
 
-/// Generated from `proto/pingward/v1`.
+/// Generated from `proto/pingward/v1` by `.ci/generate protobuf`.
 #[allow(missing_docs, reason = "the proto file documents the messages")]
 #[allow(clippy::all, clippy::allow_attributes_without_reason, unused_qualifications, reason = "generated")]
 pub mod pb {
-    tonic::include_proto!("pingward.v1");
+    include!("generated/pingward.v1.rs");
 }

@@ -56,6 +56,7 @@ const ANY_HOST_CRATE: &str = "host/*";
 /// and `tests` starts with its lowest layer.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/kernel", &[]),
+    ("host/wire/generator", &[]),
     ("host/wire", &["kernel"]),
     ("host/storage/store", &["kernel"]),
     (
