@@ -27,3 +27,15 @@ unpack() (
         dpkg -x "$package"_*.deb . && rm "$package"_*.deb || return
     done
 )
+
+# Fails if a checked-in file differs from a fresh one, and names its part of .ci/generate. In the mode `--update`, it
+# replaces the file instead. An equal file keeps its time, so that cargo builds nothing again.
+compare_generated() {
+    local part=$1 fresh=$2 checked_in=$3 mode=$4
+    cmp --silent "$fresh" "$checked_in" && return
+    if [ "$mode" != --update ]; then
+        echo "error: $checked_in is out of date; run: .ci/generate $part" >&2
+        return 1
+    fi
+    cat "$fresh" >"$checked_in" && echo "wrote $checked_in"
+}

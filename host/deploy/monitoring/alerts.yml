@@ -1,4 +1,4 @@
-# Generated from monitoring.toml by generate.py. Needs Prometheus 2.42 or later.
+# Generated from monitoring.toml by `.ci/generate monitoring`. Needs Prometheus 2.42 or later.
 groups:
   - name: pingward-rounds
     rules:

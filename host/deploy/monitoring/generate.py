@@ -17,7 +17,7 @@ FOLDER = Path(__file__).resolve().parent
 MANUAL = FOLDER.parent.parent / "docs/alerts.md"
 CODE_TABLE = FOLDER.parent.parent / "http/api/src/view/alert_codes.rs"
 INTRODUCTION = """\
-<!-- Generated from monitoring.toml and alert_codes.rs by: python3 host/deploy/monitoring/generate.py -->
+<!-- Generated from monitoring.toml and alert_codes.rs by: .ci/generate monitoring -->
 
 # Alerts
 
@@ -115,7 +115,7 @@ def annotations(alert):
 
 def rule_file(rows):
     """The text of alerts.yml."""
-    lines = ["# Generated from monitoring.toml by generate.py. Needs Prometheus 2.42 or later.", "groups:"]
+    lines = ["# Generated from monitoring.toml by `.ci/generate monitoring`. Needs Prometheus 2.42 or later.", "groups:"]
     for row in rows:
         lines += [f"  - name: pingward-{row['title'].lower().replace(' ', '-')}", "    rules:"]
         for alert in row["alert"]:
@@ -273,7 +273,7 @@ def main():
         if path.exists() and path.read_text() == text:
             continue
         if check_only:
-            sys.exit(f"{path} differs from monitoring.toml; edit that file, then run: python3 {__file__}")
+            sys.exit(f"{path} differs from monitoring.toml; edit that file, then run: .ci/generate monitoring")
         path.write_text(text)
         print(f"wrote {path}")
 

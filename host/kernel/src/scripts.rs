@@ -4,8 +4,7 @@
 //! Transcripts run at the newest feature level. Those in `earlier_levels` pin the behaviour of another one, and have that
 //! level in their names.
 //!
-//! With `PINGWARD_SCRIPTS=write`, the test writes the output to the files instead of comparing it. Review the
-//! difference before you commit it.
+//! `.ci/generate transcripts` writes the output to the files. Review the difference before you commit it.
 
 mod checked_rounds;
 mod encoding;
@@ -18,27 +17,19 @@ mod stored_rows;
 pub(crate) mod world;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::FeatureLevel;
 
 #[test]
 fn scripts_print_the_expected_output() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/scripts");
-    let write = std::env::var("PINGWARD_SCRIPTS").is_ok_and(|value| value == "write");
     let mut count = 0;
     let mut levels = BTreeSet::new();
-    for area in sorted_entries(&root).into_iter().filter(|path| path.is_dir()) {
-        for path in sorted_entries(&area) {
-            let text = std::fs::read_to_string(&path).unwrap();
-            let printed = replay(&text, &path, &mut levels);
-            if write {
-                std::fs::write(&path, printed).unwrap();
-            } else {
-                assert!(text == printed, "{}\n--- printed ---\n{printed}", path.display());
-            }
-            count += 1;
-        }
+    for path in test_support::files(&root, "").into_iter().filter(|path| path.extension().is_none()) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        test_support::assert_snapshot("transcripts", &path, &replay(&text, &path, &mut levels));
+        count += 1;
     }
     assert!(count >= 25, "{count} scripts");
     for level in (0..=FeatureLevel::NEWEST.0).map(FeatureLevel) {
@@ -82,10 +73,4 @@ fn check_name(path: &Path, level: FeatureLevel) {
     let is_named = name.contains("level_") && name.contains(&format!("_{level}_"));
     let is_apart = path.parent().unwrap().ends_with("earlier_levels");
     assert!(is_named && is_apart, "{}: move it to `earlier_levels/at_level_{level}_…`", path.display());
-}
-
-fn sorted_entries(path: &Path) -> Vec<PathBuf> {
-    let mut entries: Vec<PathBuf> = std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).collect();
-    entries.sort();
-    entries
 }

@@ -66,7 +66,7 @@ fn outputs_for_a_pipe_equal_their_snapshot() {
     let output = Command::new("sh").args(["-c", &script()]).current_dir(&folder).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(!text.contains("error:"), "{text}");
-    assert_snapshot(&snapshots().join("pipe.txt"), &text);
+    assert_snapshot("snapshots", &snapshots().join("pipe.txt"), &text);
 }
 
 #[test]
@@ -87,5 +87,5 @@ fn outputs_for_a_terminal_equal_their_snapshot() {
     tmux("new-session -d -x 80 -y 24 sh run.sh");
     let screen = until("the last command", || Some(tmux("capture-pane -p -S -")).filter(|it| it.contains("$ exit")));
     tmux("kill-server");
-    assert_snapshot(&snapshots().join("terminal.txt"), &format!("{}\n", screen.trim_end()));
+    assert_snapshot("snapshots", &snapshots().join("terminal.txt"), &format!("{}\n", screen.trim_end()));
 }

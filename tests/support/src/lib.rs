@@ -1,10 +1,10 @@
 //! What the tests of several crates share: [`skip`] for tests that need a program, [`seeds`] for tests with many cases,
-//! [`openapi`] for responses, and [`assert_snapshot`] for generated files.
+//! [`openapi`] for responses, [`files`] for sources and fixtures, and [`assert_snapshot`] for generated files.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub mod openapi;
 
@@ -32,22 +32,48 @@ pub fn seeds<T>(few: T, more: T, all: T) -> T {
     }
 }
 
-/// Compares a text with a checked-in file. With the variable `PINGWARD_WRITE_SNAPSHOTS`, it writes the file first.
+/// All files below a folder whose names end with `suffix`, sorted. Skips what tools leave in a checkout: hidden entries,
+/// editors' backups, `target` and `node_modules`.
+///
+/// # Panics
+/// A folder cannot be read. A test of a folder that has moved would otherwise pass.
+pub fn files(folder: &Path, suffix: &str) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for entry in folder.read_dir().unwrap_or_else(|error| panic!("{}: {error}", folder.display())) {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_string_lossy();
+        if name.starts_with(['.', '#']) || name.ends_with('~') || name == "target" || name == "node_modules" {
+            continue;
+        }
+        if path.is_dir() {
+            paths.extend(files(&path, suffix));
+        } else if name.ends_with(suffix) {
+            paths.push(path);
+        }
+    }
+    paths.sort();
+    paths
+}
+
+/// Compares a text with a checked-in file, or writes the file if `.ci/generate` runs the test. `part` is the part of that
+/// script that runs it.
 ///
 /// # Panics
 /// They differ.
 #[track_caller]
-pub fn assert_snapshot(file: &Path, text: &str) {
-    if std::env::var_os("PINGWARD_WRITE_SNAPSHOTS").is_some() {
-        std::fs::write(file, text).unwrap();
-    }
+pub fn assert_snapshot(part: &str, file: &Path, text: &str) {
     let checked_in = std::fs::read_to_string(file).unwrap_or_default();
+    // An equal file keeps its time, so that cargo builds nothing again.
+    if checked_in == text {
+        return;
+    }
+    let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
+    if std::env::var_os("PINGWARD_GENERATE").is_some() {
+        std::fs::write(&file, text).unwrap();
+        let _ = writeln!(std::io::stderr(), "wrote {}", file.display());
+        return;
+    }
     let same = checked_in.lines().zip(text.lines()).take_while(|(old, new)| old == new).count();
     let [old, new] = [checked_in.as_str(), text].map(|text| text.lines().nth(same).unwrap_or("(the end)"));
-    assert!(
-        checked_in == text,
-        "{}:{} differs\n- {old}\n+ {new}\nif that is intended, run `PINGWARD_WRITE_SNAPSHOTS=1 cargo test snapshot`",
-        file.display(),
-        same + 1
-    );
+    panic!("{}:{} differs\n- {old}\n+ {new}\nif that is intended, run: .ci/generate {part}", file.display(), same + 1);
 }

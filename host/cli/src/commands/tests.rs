@@ -128,7 +128,7 @@ fn the_help_equals_its_snapshot() {
         }
     }
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt");
-    test_support::assert_snapshot(&file, &format!("{}\n", text.trim_end()));
+    test_support::assert_snapshot("snapshots", &file, &format!("{}\n", text.trim_end()));
 }
 
 #[test]

@@ -12,7 +12,8 @@ fn the_help_equals_its_snapshot() {
     let lines =
         ["--help", "join --help", "explain --help", "claim --help", "owner replace-key --help", "nodes list -h"];
     let text = lines.map(|line| format!("$ pingward-follower {line}\n{}", run(line))).join("\n");
-    test_support::assert_snapshot(&Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt"), &text);
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/help.txt");
+    test_support::assert_snapshot("snapshots", &file, &text);
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     assert!(!text.contains("Other commands"), "add the command to a group in commands::help");
 }

@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn the_manual_agrees_with_the_table() {
-        const CURE: &str = "run: python3 host/deploy/monitoring/generate.py";
+        const CURE: &str = "run: .ci/generate monitoring";
         let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/alerts.md")).unwrap();
         let first_cells = page.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
         let listed: BTreeSet<_> = first_cells.flat_map(codes_in).collect();

@@ -352,7 +352,6 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
 
 #[test]
 fn the_table_of_excuses_is_up_to_date() {
-    const UPDATE: &str = "PINGWARD_WRITE_EXCUSES=1 cargo unit pingward-routes up_to_date";
     const HEAD: &str = "| excuse | it applies when | it ends |\n|---|---|---|\n";
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/explain.md");
     let page = std::fs::read_to_string(path).unwrap();
@@ -360,8 +359,5 @@ fn the_table_of_excuses_is_up_to_date() {
     let (_, after) = table.split_once("\n\n").unwrap();
     let rows = ExcuseKind::ALL.map(|kind| format!("| `{kind}` | {} | {} |", kind.reason(), kind.end()));
     let expected = format!("{before}{HEAD}{}\n\n{after}", rows.join("\n"));
-    if std::env::var_os("PINGWARD_WRITE_EXCUSES").is_some() {
-        std::fs::write(path, &expected).unwrap();
-    }
-    assert!(std::fs::read_to_string(path).unwrap() == expected, "run `{UPDATE}` and commit {path}");
+    test_support::assert_snapshot("manual", path.as_ref(), &expected);
 }

@@ -212,16 +212,9 @@ fn every_key_and_digest_has_a_pattern() {
 #[test]
 fn the_names_of_described_types_are_unique() {
     let mut names = BTreeSet::new();
-    let mut folders = ["http/api", "http/rest", "http/routes", "roles/records", "roles/node"]
-        .map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name).join("src"))
-        .to_vec();
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-                continue;
-            }
+    let host = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for folder in ["http/api", "http/rest", "http/routes", "roles/records", "roles/node"] {
+        for path in test_support::files(&host.join(folder).join("src"), ".rs") {
             let text = std::fs::read_to_string(&path).unwrap();
             for item in text.split("ToSchema)]\n").skip(1) {
                 let word_after = |start: &str| {
@@ -367,15 +360,5 @@ async fn the_data_of_every_event_matches_its_schema() {
 #[test]
 fn the_checked_in_description_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../http/rest/assets/openapi.json");
-    let text = openapi_text(&openapi());
-    if std::env::var_os("PINGWARD_WRITE_OPENAPI").is_some() {
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, &text).unwrap();
-    }
-    let checked_in = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        checked_in == text,
-        "run `PINGWARD_WRITE_OPENAPI=1 cargo unit pingward-node up_to_date` and commit {}",
-        path.display()
-    );
+    test_support::assert_snapshot("openapi", &path, &openapi_text(&openapi()));
 }
