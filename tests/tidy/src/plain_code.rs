@@ -1,7 +1,9 @@
 //! Keeps the rules of judgement readable: plain `if`s, and one assignment per line.
 #![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 
-use crate::{files, root};
+use test_support::files;
+
+use crate::root;
 
 /// The folders of the kernel that decide about strikes, pay and traffic.
 const FOLDERS: [&str; 3] = ["checks", "round", "settlement"];

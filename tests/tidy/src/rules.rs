@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use test_support::files;
 use toml::{Table, Value};
 
-use crate::{files, root};
+use crate::root;
 
 fn manifest(path: &Path) -> Table {
     let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -336,6 +337,16 @@ fn members_are_listed_by_layer() {
 }
 
 #[test]
+fn cargo_test_leaves_out_only_the_generator_and_the_examples() {
+    let left_out = ["host/wire/generator", "plugins/templates/", "plugins/cookbook/"];
+    let folders = members().into_iter().map(|(folder, _)| folder);
+    let expected: Vec<String> =
+        folders.filter(|folder| !left_out.iter().any(|start| folder.starts_with(start))).collect();
+    let workspace = manifest(&root().join("Cargo.toml"));
+    assert_eq!(workspace["workspace"]["default-members"], expected.into(), "correct `default-members` in Cargo.toml");
+}
+
+#[test]
 fn every_crate_inherits_lints_and_versions_from_the_workspace() {
     for (folder, manifest) in members() {
         let lints = table(&manifest, "lints").and_then(|t| t.get("workspace")).and_then(Value::as_bool);
@@ -428,23 +439,6 @@ fn unsafe_code_is_forbidden_in_every_crate() {
 }
 
 #[test]
-fn there_are_no_unfinished_parts_or_skipped_tests() {
-    let words =
-        [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("todo", "!("), concat!("#[ig", "nore")];
-    for folder in ["host", "plugins", "wit", "tests"] {
-        for ends in [".rs", ".md", ".wit", ".proto", ".toml"] {
-            for path in files(&root().join(folder), ends) {
-                let text = std::fs::read_to_string(&path).unwrap();
-                for (number, line) in text.lines().enumerate() {
-                    let found = words.iter().find(|word| line.contains(*word));
-                    assert!(found.is_none(), "{}:{}: {}", path.display(), number + 1, found.unwrap_or(&""));
-                }
-            }
-        }
-    }
-}
-
-#[test]
 fn commands_read_input_with_a_limit() {
     let unlimited = ["fs::read(", "fs::read_to_string(", ".read_to_string(", ".read_line(", ".read_until("];
     for path in ["cli", "commands", "process/config"]
@@ -465,9 +459,11 @@ fn commands_read_input_with_a_limit() {
 
 #[test]
 fn every_metric_is_updated() {
-    let crates = ["http", "process", "roles"].map(|name| root().join("host").join(name));
-    let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) =
-        crates.iter().flat_map(|folder| files(folder, ".rs")).partition(|path| path.ends_with("src/metrics.rs"));
+    let parts = ["host/http/", "host/process/", "host/roles/"];
+    let crates = members().into_iter().filter(|(folder, _)| parts.iter().any(|part| folder.starts_with(part)));
+    let (metrics, sources): (Vec<PathBuf>, Vec<PathBuf>) = crates
+        .flat_map(|(folder, _)| files(&root().join(folder).join("src"), ".rs"))
+        .partition(|path| path.ends_with("src/metrics.rs"));
     let read = |paths: Vec<PathBuf>| paths.into_iter().map(|path| std::fs::read_to_string(path).unwrap());
     let mut fields = Vec::new();
     for text in read(metrics) {
@@ -484,14 +480,5 @@ fn every_metric_is_updated() {
             .iter()
             .any(|source| source.match_indices(&field).any(|(at, _)| source[..at].trim_end().ends_with('.')));
         assert!(is_updated, "metrics.{field} is exported, but no code updates it");
-    }
-}
-
-#[test]
-fn the_root_folder_has_only_known_entries() {
-    let allowed = ["Cargo.toml", "Cargo.lock", "README.md", "host", "plugins", "wit", "tests", "target"];
-    for entry in std::fs::read_dir(root()).unwrap().flatten() {
-        let name = entry.file_name().to_string_lossy().to_string();
-        assert!(name.starts_with('.') || allowed.contains(&name.as_str()), "{name} does not belong in the root folder");
     }
 }

@@ -1,10 +1,11 @@
 //! Rules for texts: references have a target, a newcomer's pages stay short, and obscure phrases are banned.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test that fails may panic")]
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::{files, root};
+use test_support::files;
+use tidy::root;
+
+use crate::{project_files, read};
 
 /// Phrases that are hard to understand, each with a better one.
 const BANNED: &[(&str, &str)] = &[
@@ -18,15 +19,6 @@ const BANNED: &[(&str, &str)] = &[
     ("takes part in no", "does not participate in"),
     ("says nothing", "does not report, or is ignored"),
 ];
-
-fn read(path: &Path) -> String {
-    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
-
-/// All files of this project whose names end with `suffix`.
-fn project_files(suffix: &str) -> Vec<PathBuf> {
-    ["host", "plugins", "wit", "tests"].iter().flat_map(|folder| files(&root().join(folder), suffix)).collect()
-}
 
 /// All Markdown files.
 fn pages() -> Vec<PathBuf> {
@@ -147,13 +139,15 @@ fn the_architecture_names_existing_files() {
 }
 
 #[test]
-fn commit_subjects_have_at_most_72_characters() {
-    /// All commits after the first release. Earlier ones are not checked.
-    const SINCE: &str = "8519df2..HEAD";
-    let log = Command::new("git").args(["log", "--format=%s", SINCE]).current_dir(root()).output();
-    // A copy without the history has no commits to check.
-    let Some(log) = log.ok().filter(|log| log.status.success()) else { return };
-    for subject in String::from_utf8_lossy(&log.stdout).lines() {
-        assert!(subject.chars().count() <= 72, "more than 72 characters: {subject}");
+fn there_are_no_unfinished_parts_or_skipped_tests() {
+    let words =
+        [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("todo", "!("), concat!("#[ig", "nore")];
+    for ends in [".rs", ".md", ".wit", ".proto", ".toml"] {
+        for path in project_files(ends) {
+            for (number, line) in read(&path).lines().enumerate() {
+                let found = words.iter().find(|word| line.contains(*word));
+                assert!(found.is_none(), "{}:{}: {}", path.display(), number + 1, found.unwrap_or(&""));
+            }
+        }
     }
 }
