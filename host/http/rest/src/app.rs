@@ -11,28 +11,28 @@ use crate::access::{AdminAuth, Caller, guard, whoami};
 use crate::capacity::Capacity;
 use crate::route_table::{Route, RouteTable};
 use crate::{
-    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, routes,
-    status, watch,
+    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, route, status,
+    watch,
 };
 
 /// The routes of all roles.
 pub const ROUTES: &[Route<App>] = &[
-    || routes!(Read: status::status),
-    || routes!(Read: records::list),
-    || routes!(Read: records::get_record),
-    || routes!(Read: watch::watch),
-    || routes!(Read: directory::directory),
-    || routes!(Read: directory::validator_keys),
-    || routes!(Auditor: profiling::record_profile),
-    || routes!(Read: events::events),
-    || routes!(Public: whoami::whoami),
-    || routes!(Public: health::problems),
-    || routes!(Public: health::startupz),
-    || routes!(Public: health::livez),
-    || routes!(Public: health::readyz),
-    || routes!(Read: metrics::route::metrics),
-    || routes!(Public: health::openapi_json),
-    || routes!(Public: console::index),
+    route!(Read: status::status),
+    route!(Read: records::list),
+    route!(Read: records::get_record),
+    route!(Read: watch::watch),
+    route!(Read: directory::directory),
+    route!(Read: directory::validator_keys),
+    route!(Auditor: profiling::record_profile),
+    route!(Read: events::events),
+    route!(Public: whoami::whoami),
+    route!(Public: health::problems),
+    route!(Public: health::startupz),
+    route!(Public: health::livez),
+    route!(Public: health::readyz),
+    route!(Read: metrics::route::metrics),
+    route!(Public: health::openapi_json),
+    route!(Public: console::index),
 ];
 
 /// The state of all routes, for one listener.

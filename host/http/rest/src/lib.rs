@@ -11,7 +11,6 @@
 //! handler runs. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
 //! unsigned records.
 #![forbid(unsafe_code)]
-#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 pub mod access;
 pub mod admin_socket;
@@ -46,4 +45,6 @@ pub mod watch;
 
 pub use app::{App, ROUTES, Routers, create_routers, store_failed};
 pub use context::{Answer, Context, Part, wrong_role};
-pub use route_table::{Handlers, Route, RouteTable, Routes, describe};
+#[doc(hidden)]
+pub use pastey::paste;
+pub use route_table::{Route, RouteTable, Routes, describe};

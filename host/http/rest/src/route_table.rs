@@ -2,28 +2,93 @@
 //! `openapi.json` is complete.
 
 use axum::Router;
+use axum::extract::{Request, State};
 use axum::http::Method;
+use axum::response::Response;
+use axum::routing::{MethodFilter, on};
+use futures_util::future::BoxFuture;
 use serde_json::json;
+use utoipa::__dev::{SchemaReferences, Tags};
 use utoipa::openapi::security::SecurityRequirement;
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use utoipa::openapi::{HttpMethod, OpenApi, RefOr, Schema, path};
 
 use crate::access::Right;
 use crate::tag::describe_if_match;
 
-/// Declares handlers, each with the [`Right`] that it needs: `routes!(Read: bans::bans, Operator: operate::ban)`.
+/// Declares the [`Route`] of a handler with `#[utoipa::path]`, and the [`Right`] that it needs: `route!(Read: bans::bans)`.
 #[macro_export]
-macro_rules! routes {
-    ($($right:ident: $($handler:ident)::+),+ $(,)?) => {
-        $crate::Handlers(vec![$(($crate::access::Right::$right, ::utoipa_axum::routes!($($handler)::+))),+])
+macro_rules! route {
+    ($right:ident: $($handler:ident)::+) => {
+        $crate::Route::new::<$crate::route!(@declaration [] $($handler)+)>(
+            $crate::access::Right::$right,
+            |request, state| ::axum::handler::Handler::call($($handler)::+, request, state),
+        )
+    };
+    // The attribute declares this type beside the handler.
+    (@declaration [$($module:ident)*] $name:ident) => { $crate::paste!($($module::)* [<__path_ $name>]) };
+    (@declaration [$($module:ident)*] $next:ident $($rest:ident)+) => {
+        $crate::route!(@declaration [$($module)* $next] $($rest)+)
     };
 }
 
-/// The result of [`routes!`].
-pub struct Handlers<S>(pub Vec<(Right, UtoipaMethodRouter<S>)>);
+/// All handlers reach axum as this one type. Otherwise the compiler would build axum's services for each handler, and
+/// prove in each of their functions that the whole state of a super is `Sync`.
+type Handler<S> = fn(Request, S) -> BoxFuture<'static, Response>;
 
-/// Creates the handlers of one path. Each path is a function, because one function that builds all descriptions is
-/// slow to optimise.
-pub type Route<S> = fn() -> Handlers<S>;
+type Schemas = Vec<(String, RefOr<Schema>)>;
+
+/// A handler with its right and its description.
+pub struct Route<S> {
+    right: Right,
+    handler: Handler<S>,
+    path: fn() -> String,
+    methods: fn() -> Vec<HttpMethod>,
+    description: fn() -> path::Operation,
+    tags: fn() -> Vec<&'static str>,
+    add_schemas: fn(&mut Schemas),
+}
+
+impl<S> Route<S> {
+    /// Only for [`route!`].
+    pub const fn new<D: utoipa::Path + Tags<'static> + SchemaReferences>(right: Right, handler: Handler<S>) -> Self {
+        Self {
+            right,
+            handler,
+            path: D::path,
+            methods: D::methods,
+            description: D::operation,
+            tags: D::tags,
+            add_schemas: D::schemas,
+        }
+    }
+
+    /// Its description, with its right and its conditions.
+    fn describe(&self) -> path::Operation {
+        let mut described = (self.description)();
+        for tag in (self.tags)() {
+            described.tags.get_or_insert_default().push(tag.into());
+        }
+        described.extensions.get_or_insert_default().insert("x-right".into(), json!(self.right));
+        if self.right == Right::Own {
+            described.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
+        }
+        if self.right.role(true).is_some() {
+            described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
+        }
+        if (self.methods)() != [HttpMethod::Get] {
+            describe_if_match(&(self.path)(), &mut described);
+        }
+        described
+    }
+}
+
+/// The methods that the API uses.
+const METHODS: [(HttpMethod, Method, MethodFilter); 4] = [
+    (HttpMethod::Get, Method::GET, MethodFilter::GET),
+    (HttpMethod::Put, Method::PUT, MethodFilter::PUT),
+    (HttpMethod::Post, Method::POST, MethodFilter::POST),
+    (HttpMethod::Delete, Method::DELETE, MethodFilter::DELETE),
+];
 
 /// One method of one path, and who may call it.
 #[derive(Clone, Debug)]
@@ -33,8 +98,7 @@ pub(crate) struct Operation {
     pub(crate) right: Right,
 }
 
-/// Handlers that still need their state. Building them also builds their descriptions, so the listeners and the nodes
-/// of a process share one table.
+/// Handlers that still need their state. The listeners and the nodes of a process share one table.
 pub struct RouteTable<S> {
     router: Router<S>,
     operations: Vec<Operation>,
@@ -42,8 +106,18 @@ pub struct RouteTable<S> {
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
-        let (router, operations) = assemble(routes);
-        Self { router: router.into(), operations }
+        let mut router = Router::new();
+        let mut operations = Vec::new();
+        for &Route { right, handler, path, methods, .. } in routes {
+            for (_, method, filter) in METHODS.into_iter().filter(|(method, ..)| methods().contains(method)) {
+                router = router.route(
+                    &path(),
+                    on(filter, move |State(state): State<S>, request: Request| handler(request, state)),
+                );
+                operations.push(Operation { path: path(), method, right });
+            }
+        }
+        Self { router, operations }
     }
 
     pub fn with_state(&self, state: S) -> Routes {
@@ -51,40 +125,16 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     }
 }
 
-/// The handlers of these routes, with their description.
-pub fn describe<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> OpenApiRouter<S> {
-    assemble(routes).0
-}
-
-/// Combines the handlers, and writes the right and the conditions of each into its description.
-fn assemble<S: Clone + Send + Sync + 'static>(routes: &[Route<S>]) -> (OpenApiRouter<S>, Vec<Operation>) {
-    let (mut router, mut operations) = (OpenApiRouter::default(), Vec::new());
-    for (right, (schemas, mut paths, handler)) in routes.iter().flat_map(|route| route().0) {
-        for (path, item) in &mut paths.paths {
-            let methods = [
-                (Method::GET, &mut item.get),
-                (Method::PUT, &mut item.put),
-                (Method::POST, &mut item.post),
-                (Method::DELETE, &mut item.delete),
-            ];
-            for (method, described) in methods {
-                let Some(described) = described else { continue };
-                described.extensions.get_or_insert_default().insert("x-right".into(), json!(right));
-                if right == Right::Own {
-                    described.extensions.get_or_insert_default().insert("x-key-token".into(), json!(true));
-                }
-                if right.role(true).is_some() {
-                    described.security = Some(vec![SecurityRequirement::new("token", [""; 0])]);
-                }
-                if !method.is_safe() {
-                    describe_if_match(path, described);
-                }
-                operations.push(Operation { path: path.clone(), method, right });
-            }
-        }
-        router = router.routes((schemas, paths, handler));
+/// The description of these routes, from which `openapi.json` is generated.
+pub fn describe<S>(routes: &[Route<S>]) -> OpenApi {
+    let mut api = OpenApi::default();
+    let mut schemas = Schemas::new();
+    for route in routes {
+        api.paths.add_path_operation((route.path)(), (route.methods)(), route.describe());
+        (route.add_schemas)(&mut schemas);
     }
-    (router, operations)
+    api.components.get_or_insert_default().schemas.extend(schemas);
+    api
 }
 
 /// Handlers with their state.

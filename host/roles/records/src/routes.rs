@@ -1,5 +1,4 @@
 //! The route that submits a record.
-#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -18,9 +17,8 @@ use kernel::{ClusterId, Digest};
 use rest::access::Caller;
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
-use rest::routes;
 use rest::signed::{UnverifiedPayload, read_envelope};
-use rest::{App, Route, RouteTable, Routes};
+use rest::{App, Route, RouteTable, Routes, route};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use wire::records::RecordWithProof;
@@ -29,7 +27,7 @@ use crate::RecordsPart;
 use crate::reader::find_stored;
 use crate::record_keys::{OrderedRecord, submit_once};
 
-pub const ROUTES: &[Route<RecordsApp>] = &[|| routes!(Public: submit)];
+pub const ROUTES: &[Route<RecordsApp>] = &[route!(Public: submit)];
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;

@@ -84,9 +84,9 @@ pub fn openapi_text(api: &OpenApi) -> String {
 /// The description of the routes of all roles.
 pub fn openapi() -> OpenApi {
     let mut api = ApiInfo::openapi();
-    api.merge(rest::describe(rest::ROUTES).into_openapi());
-    api.merge(rest::describe(records::routes::ROUTES).into_openapi());
-    api.merge(rest::describe(routes::ROUTES).into_openapi());
+    api.merge(rest::describe(rest::ROUTES));
+    api.merge(rest::describe(records::routes::ROUTES));
+    api.merge(rest::describe(routes::ROUTES));
     complete_description(api)
 }
 

@@ -157,11 +157,8 @@ async fn every_route_admits_exactly_those_who_have_its_right() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_router_has_no_route_that_the_description_lacks() {
     let documented = documented();
-    let tables = [
-        rest::describe(rest::ROUTES).into_openapi(),
-        rest::describe(records::routes::ROUTES).into_openapi(),
-        rest::describe(routes::ROUTES).into_openapi(),
-    ];
+    let tables =
+        [rest::describe(rest::ROUTES), rest::describe(records::routes::ROUTES), rest::describe(routes::ROUTES)];
     let served: Rights = tables.iter().flat_map(|table| rights_in(&serde_json::to_value(table).unwrap())).collect();
     assert_eq!(served, documented);
     let rig = Rig::new().await;
