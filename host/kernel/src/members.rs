@@ -22,7 +22,7 @@ use crate::points::receipts::Receipts;
 use crate::round::Presence;
 use crate::{
     Amount, Claimed, Digest, FeatureLevel, Genesis, Ip, Join, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
-    RoundId, Standing,
+    RoundId, Rule, Standing,
 };
 
 mod absence;
@@ -348,7 +348,7 @@ impl Member {
 
     /// Sets [`Profile::restriction_changed_ms`]. A dropped member keeps the time at which it was dropped.
     pub(crate) fn note_restriction_change(&mut self, level: FeatureLevel, now_ms: u64) {
-        if level >= FeatureLevel::EIGHT && !self.is_dropped() {
+        if level.has(Rule::RestrictionTimes) && !self.is_dropped() {
             self.profile.restriction_changed_ms = self.profile.restriction_changed_ms.max(Some(now_ms));
         }
     }

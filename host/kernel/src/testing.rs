@@ -47,6 +47,18 @@ pub fn start_term(term: u64, leader: NodeId, now_ms: u64) -> Command {
     Command::StartTerm(StartTerm { term: Term(term), leader, now_ms })
 }
 
+/// For tests of earlier levels. Product code names a [`Rule`](crate::Rule) instead.
+impl FeatureLevel {
+    pub const ONE: Self = Self(1);
+    pub const TWO: Self = Self(2);
+    pub const THREE: Self = Self(3);
+    pub const FOUR: Self = Self(4);
+    pub const FIVE: Self = Self(5);
+    pub const SIX: Self = Self(6);
+    pub const SEVEN: Self = Self(7);
+    pub const EIGHT: Self = Self(8);
+}
+
 pub fn raise_level(level: FeatureLevel, now_ms: u64) -> Command {
     Command::RaiseLevel(RaiseLevel { level, now_ms })
 }

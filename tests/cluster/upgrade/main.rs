@@ -46,7 +46,7 @@ fn assert_new_features_are_refused(site: &Site, service: &WebServer) {
     let six = ["payout close first --rate 0.5 --decimals 2 --yes", "cluster set payouts.addresses ethereum --yes"];
     let level = get(&site.api, "/v1/status")["feature_level"].as_u64();
     let lacks = |needed: FeatureLevel| level < Some(needed.0.into());
-    for line in five.filter(|_| lacks(FeatureLevel::FIVE)).chain(six.into_iter().filter(|_| lacks(FeatureLevel::SIX))) {
+    for line in five.filter(|_| lacks(FeatureLevel(5))).chain(six.into_iter().filter(|_| lacks(FeatureLevel(6)))) {
         // While the group elects a leader, the answer is another error.
         until(&format!("`{line}` to ask for an upgrade"), || {
             run_err(&site.folder, &line.split(' ').collect::<Vec<_>>()).1.contains("update all supers").then_some(())

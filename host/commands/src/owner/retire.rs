@@ -3,8 +3,8 @@
 use api::payload::RetirementPayload;
 use api::view::{Payouts, RetirementView, Status};
 use clap::Args;
-use kernel::FeatureLevel;
 use kernel::base::plain;
+use kernel::{FeatureLevel, Rule};
 
 use crate::client::ApiClient;
 use crate::failure::Failure;
@@ -71,7 +71,11 @@ impl Retire {
 /// Whether the cluster keeps the points of a node that retires without an address; `None` if that cannot be read.
 async fn keeps_points(api: &ApiClient) -> Option<bool> {
     let makes_payouts = api.read::<Payouts>("/v1/payouts?limit=1").await.ok()?.makes_payouts;
-    Some(makes_payouts && api.read::<Status>("/v1/status").await.ok()?.group?.feature_level >= FeatureLevel::SIX.0)
+    if !makes_payouts {
+        return Some(false);
+    }
+    let group = api.read::<Status>("/v1/status").await.ok()?.group?;
+    Some(FeatureLevel(group.feature_level).has(Rule::PointsAwaitPayout))
 }
 
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.

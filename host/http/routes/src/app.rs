@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::{FeatureLevel, State};
+use kernel::{Rule, State};
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
 use rest::input::ReadLevel;
 use rest::{Answer, store_failed};
@@ -81,17 +81,17 @@ impl App {
         Ok(Freshness::LINEARIZABLE)
     }
 
-    /// Fails unless all supers support a feature level. An older one could not apply the log entry.
-    pub(crate) async fn require_level(&self, level: FeatureLevel) -> Result<(), Problem> {
-        if self.has_level(level).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
+    /// Fails unless all supers know a rule. An older one could not apply the log entry.
+    pub(crate) async fn require(&self, rule: Rule) -> Result<(), Problem> {
+        if self.has(rule).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
     }
 
-    pub(crate) async fn has_level(&self, level: FeatureLevel) -> Result<bool, Problem> {
-        let has_level = move |state: &State| state.has_level(level);
+    pub(crate) async fn has(&self, rule: Rule) -> Result<bool, Problem> {
+        let has_rule = move |state: &State| state.has(rule);
         // A feature level never falls, so an old state can confirm it.
-        Ok(level == FeatureLevel(0)
-            || self.peek(has_level).await?
-            || self.read(self.await_linearizable().await?, has_level).await?.body)
+        Ok(rule == Rule::Original
+            || self.peek(has_rule).await?
+            || self.read(self.await_linearizable().await?, has_rule).await?.body)
     }
 
     /// Asks the state whether a request can be answered without the log. `None` means that it must be proposed.

@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{FeatureLevel, Meta, RoundId, Settings};
+use crate::{Meta, RoundId, Rule, Settings};
 
 /// The [period](Settings::period_rounds) without a failure after which a member's earlier ones are forgotten.
 /// No wait has more rounds.
@@ -34,8 +34,11 @@ impl Damping {
         if before.is_failing {
             return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
-        let steady_rounds =
-            if meta.level >= FeatureLevel::EIGHT { meta.settings.period_rounds(STEADY_ROUNDS) } else { STEADY_ROUNDS };
+        let steady_rounds = if meta.level.has(Rule::FittedPeriods) {
+            meta.settings.period_rounds(STEADY_ROUNDS)
+        } else {
+            STEADY_ROUNDS
+        };
         if round.since(before.recovered) >= steady_rounds {
             return None;
         }

@@ -14,7 +14,7 @@ use super::pool::PoolPlace;
 use super::spot::SpotCheck;
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
+use crate::{ChangeSubject, Effects, FeatureLevel, Ip, NodeId, Rejection, Reply, RoundId, Rule, State, legacy};
 
 /// Longest path prefix, bytes.
 pub const PATH_BYTES: usize = 128;
@@ -102,8 +102,8 @@ impl Service {
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
     /// do so until they are upgraded. A follower can offer TLS, but cannot escape a check that demands it.
     pub(crate) fn as_declared_at(&self, level: FeatureLevel) -> Option<Self> {
-        let scheme = self.scheme.filter(|scheme| *scheme == Transport::Https && level >= FeatureLevel::SEVEN);
-        (level >= FeatureLevel::FIVE).then(|| Self { scheme, ..self.clone() })
+        let scheme = self.scheme.filter(|scheme| *scheme == Transport::Https && level.has(Rule::EndpointSchemes));
+        level.has(Rule::Checks).then(|| Self { scheme, ..self.clone() })
     }
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
@@ -237,7 +237,7 @@ impl Endpoint {
 
     /// The endpoint as all supers of a feature level store it.
     pub fn at_level(mut self, level: FeatureLevel) -> Self {
-        if level < FeatureLevel::EIGHT {
+        if !level.has(Rule::EndpointSpelling) {
             self.service.spelling = None;
         }
         self
@@ -481,9 +481,9 @@ impl State {
     /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
     pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
         endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
-        // From feature level 7 on, one server can be several members, each with its own path.
+        // One server can be several members, each with its own path.
         let conflicts = |own: &Endpoint| {
-            if self.has_level(FeatureLevel::SEVEN) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
+            if self.has(Rule::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
         };
         let place = endpoint.place();
         let has_it = |member: &Member| {
@@ -539,7 +539,7 @@ impl State {
             matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
                 && member.profile.declared_service() != service.as_ref()
         };
-        self.has_level(FeatureLevel::FIVE) && self.members.get(node).is_some_and(is_missing)
+        self.has(Rule::Checks) && self.members.get(node).is_some_and(is_missing)
     }
 }
 

@@ -6,7 +6,7 @@ use super::presence::EXCUSED_ROUNDS;
 use crate::checks::report::{CheckColumns, CheckReport};
 use crate::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::checks::service::ServiceData;
-use crate::{Effects, FeatureLevel, RoundRecord, State};
+use crate::{Effects, FeatureLevel, RoundRecord, Rule, State};
 
 /// One super without a result outweighed the failures at all others.
 pub(crate) fn merge_outcomes(outcomes: impl Iterator<Item = CheckOutcome>) -> CheckOutcome {
@@ -29,13 +29,13 @@ impl Verdict {
     /// component's, and merge differently.
     pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
         use HostReason::*;
-        if self.reason == NoAddress.code() && level < FeatureLevel::EIGHT {
+        if self.reason == NoAddress.code() && !level.has(Rule::NoAddressReason) {
             return Unresolved.into();
         }
-        if self.reason == NoSecret.code() && level < FeatureLevel::EIGHT {
+        if self.reason == NoSecret.code() && !level.has(Rule::CheckSecrets) {
             return NotPrepared.into();
         }
-        let Some(reason) = HostReason::from_code(self.reason).filter(|_| level < FeatureLevel::SIX) else {
+        let Some(reason) = HostReason::from_code(self.reason).filter(|_| !level.has(Rule::DetailedCheckReasons)) else {
             return self;
         };
         let earlier: [(&[HostReason], HostReason); 4] = [
@@ -74,7 +74,7 @@ impl State {
         if !record.guard_result.is_suspect() {
             self.store_results(checks, fx);
         }
-        if self.has_level(FeatureLevel::SIX) {
+        if self.has(Rule::PoolPlaces) {
             self.renew_legacy_pool(checks, record, fx);
         }
     }

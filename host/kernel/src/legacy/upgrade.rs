@@ -3,15 +3,15 @@
 use crate::checks::damping::Damping;
 use crate::checks::failure::{Failure, PATIENCE_ROUNDS};
 use crate::checks::pool::{PoolPlace, Renewal};
-use crate::{Effects, FeatureLevel, State};
+use crate::{Effects, FeatureLevel, Rule, State};
 
 impl State {
     /// Call this when the feature level has risen from `from`.
     pub(crate) fn upgrade_checks(&mut self, from: FeatureLevel, fx: &mut Effects) {
-        if from < FeatureLevel::SIX && self.has_level(FeatureLevel::SIX) {
+        if !from.has(Rule::PoolPlaces) && self.has(Rule::PoolPlaces) {
             self.start_places(fx);
         }
-        if from < FeatureLevel::SEVEN && self.has_level(FeatureLevel::SEVEN) {
+        if !from.has(Rule::OwnFailures) && self.has(Rule::OwnFailures) {
             self.upgrade_services(fx);
         }
     }

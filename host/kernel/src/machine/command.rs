@@ -135,29 +135,28 @@ pub enum Command {
     /// Raises the feature level, because all supers support the new one.
     #[n(21)]
     RaiseLevel(#[n(0)] RaiseLevel),
-    /// An operator's decision with an idempotency key. It applies only once, however often it is proposed. From feature
-    /// level 2 on.
+    /// An operator's decision with an idempotency key. It applies only once, however often it is proposed.
     #[n(22)]
     OperateOnce(#[n(0)] Box<OperateOnce>),
-    /// Stores a statement that a quorum of the validators has signed. From feature level 3 on.
+    /// Stores a statement that a quorum of the validators has signed.
     #[n(70)]
     SealStatement(#[n(0)] Box<SealStatement>),
-    /// A request that the owner of a member has signed. From feature level 3 on.
+    /// A request that the owner of a member has signed.
     #[n(80)]
     Owner(#[n(0)] Box<OwnerRequest>),
-    /// Approvers consent to a policy. From feature level 5 on.
+    /// Approvers consent to a policy.
     #[n(95)]
     Approve(#[n(0)] Box<Approval>),
-    /// Moves the cluster's time to the supers' clocks, or stores how they differ from it. From feature level 5 on.
+    /// Moves the cluster's time to the supers' clocks, or stores how they differ from it.
     #[n(90)]
     AdjustTime(#[n(0)] AdjustTime),
-    /// A super has checked services outside of the rounds. From feature level 8 on.
+    /// A super has checked services outside of the rounds.
     #[n(96)]
     SpotChecks(#[n(0)] SpotChecks),
-    /// Starts the next attempt at a batch, for a validator that has lost its disk. From feature level 8 on.
+    /// Starts the next attempt at a batch, for a validator that has lost its disk.
     #[n(97)]
     RenewAttempt(#[n(0)] RenewAttempt),
-    /// An operator has stored a backup. From feature level 8 on.
+    /// An operator has stored a backup.
     #[n(100)]
     RecordBackup(#[n(0)] RecordBackup),
 }

@@ -40,7 +40,7 @@ use crate::supers::restore::RestoreHistory;
 use crate::time::TimeCorrections;
 use crate::{
     ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Ip, LogIndex, MemberNumber, NodeId, Outcome,
-    Points, Rejection, Reply, RoundId, RowWrite, Seat, Settings, StartTerm, Term, VersionRange, is_name,
+    Points, Rejection, Reply, RoundId, RowWrite, Rule, Seat, Settings, StartTerm, Term, VersionRange, is_name,
 };
 
 mod effects;
@@ -117,7 +117,7 @@ pub struct Meta {
     /// Joins since the last settlement by network group: the index of the group and the number of its joins.
     #[n(21)]
     pub group_joins: Vec<(u32, u32)>,
-    /// Settings as last read from the config file below [`FeatureLevel::EIGHT`].
+    /// Settings as last read from the config file before [`Rule::ConfigFileReports`].
     #[n(22)]
     pub file_settings: Vec<(String, String)>,
     /// The reward policy that set the tariff; `None` = the default tariff applies.
@@ -153,10 +153,10 @@ pub struct Meta {
     #[n(32)]
     pub versions_next: Option<(RoundId, VersionRange)>,
     /// The super whose config file `file_settings` and each slot's `file_policy` come from. `None` = unknown; the next
-    /// file that is read then changes nothing. Not used below [`FeatureLevel::ONE`].
+    /// file that is read then changes nothing. Not used before [`Rule::ConfigFileOwner`].
     #[n(33)]
     pub file_owner: Option<NodeId>,
-    /// `None` until a super reports its config file, as always below [`FeatureLevel::EIGHT`].
+    /// `None` until a super reports its config file, as always before [`Rule::ConfigFileReports`].
     #[n(53)]
     pub config_files: Option<ConfigFiles>,
     /// Resources that the policies last needed.
@@ -166,16 +166,16 @@ pub struct Meta {
     /// [`divergence`](crate::machine::divergence).
     #[n(35)]
     pub holdings_digest: Option<Digest>,
-    /// The latest sealed statement. Not used below [`FeatureLevel::THREE`].
+    /// The latest sealed statement. Not used before [`Rule::Statements`].
     #[n(36)]
     pub statement: Option<StatementLink>,
-    /// The trusted rounds of the last month; `None` before the first settlement at [`FeatureLevel::THREE`].
+    /// The trusted rounds of the last month; `None` before the first settlement with [`Rule::Reliability`].
     #[n(37)]
     pub calendar: Option<Calendar>,
-    /// The permits of join tokens; `None` if there are none, as always below [`FeatureLevel::FOUR`].
+    /// The permits of join tokens; `None` if there are none, as always before [`Rule::Permits`].
     #[n(38)]
     pub permits: Option<Vec<Permit>>,
-    /// `None` until the time is first corrected, as always below [`FeatureLevel::FIVE`].
+    /// `None` until the time is first corrected, as always before [`Rule::TimeCorrections`].
     #[n(39)]
     pub time: Option<TimeCorrections>,
     /// The named operators, in order of name; `None` if there are none.
@@ -184,7 +184,7 @@ pub struct Meta {
     /// `None` until policies first need approval.
     #[n(41)]
     pub approvers: Option<Approvers>,
-    /// The changes that wait for approvals, oldest first; `None` if there are none, as always below [`FeatureLevel::SIX`].
+    /// The changes that wait for approvals, oldest first; `None` if there are none, as always before [`Rule::ChangeApprovals`].
     #[n(49)]
     pub change_requests: Option<Vec<ChangeRequest>>,
     /// The keys of members that are replaced at the next settlement, each with its successor; `None` if there are none.
@@ -193,17 +193,17 @@ pub struct Meta {
     /// The supers that have proposed forged commands, the latest first; `None` if none has.
     #[n(43)]
     pub forgeries: Option<Vec<Forgery>>,
-    /// `None` until a service passes its check, as always below [`FeatureLevel::SIX`].
+    /// `None` until a service passes its check, as always before [`Rule::PoolPlaces`].
     #[n(44)]
     pub pool_renewal: Option<Renewal>,
-    /// Log index of the last compensation or return of a payout, which ends the previews of payouts. Always `None` below
-    /// [`FeatureLevel::SIX`].
+    /// Log index of the last compensation or return of a payout, which ends the previews of payouts. Always `None` before
+    /// [`Rule::PayoutDigest`].
     #[n(47)]
     pub last_credit: Option<LogIndex>,
-    /// `None` until a service passes its check, as always below [`FeatureLevel::SEVEN`].
+    /// `None` until a service passes its check, as always before [`Rule::OwnFailures`].
     #[n(50)]
     pub usual_times: Option<Vec<UsualTimes>>,
-    /// `None` while the first page has no text, as always below [`FeatureLevel::SEVEN`].
+    /// `None` while the first page has no text, as always before [`Rule::PageTexts`].
     #[n(51)]
     pub page: Option<Page>,
     /// The clock that measures the members' time [`away`](crate::members::away), ms.
@@ -280,7 +280,7 @@ pub struct State {
     pub contents: BTreeMap<u64, Arc<BatchContents>>,
     /// Indexes that are derived from the batches.
     pub record_index: RecordIndex,
-    /// The records of each author in a day; empty below [`FeatureLevel::EIGHT`].
+    /// The records of each author in a day; empty before [`Rule::AuthorFacts`].
     pub usage: UsageTable,
     pub owner_index: OwnerIndex,
     /// The latest requests with an idempotency key, by log index.
@@ -331,7 +331,7 @@ impl State {
     }
 
     fn dispatch(&mut self, command: &Command, fx: &mut Effects) -> Result<Reply, Rejection> {
-        fx.author = command.author().filter(|_| self.has_level(FeatureLevel::FIVE)).cloned();
+        fx.author = command.author().filter(|_| self.has(Rule::NamedOperators)).cloned();
         let is_created = self.is_created();
         match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),

@@ -8,7 +8,7 @@ use crate::base::limits::{GOODBYE_WAIT_MS, GOODBYE_WINDOW_MS, GOODBYES};
 use crate::members::{Absence, Hot, Profile, QueueState};
 use crate::round::Report;
 use crate::round::merge::bit;
-use crate::{Effects, FeatureLevel, Leave, Meta, NodeId, Rejection, Reply, State};
+use crate::{Effects, Leave, Meta, NodeId, Rejection, Reply, Rule, State};
 
 /// The cluster's answer to a goodbye.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl SuperOutage {
             reopened |= if has_reopened { bit(seat.seat) } else { 0 };
             is_new |= !is_steady && (seat.reported || row.reported);
         }
-        (meta.level >= FeatureLevel::SIX && is_new && steady * 2 <= seats).then_some(Self { reopened })
+        (meta.level.has(Rule::LeaveAfterOutage) && is_new && steady * 2 <= seats).then_some(Self { reopened })
     }
 }
 
@@ -132,7 +132,7 @@ mod tests {
     use crate::round::{Presence, fact};
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::settlement::exceptions::Exception;
-    use crate::{Command, RowWrite, Settings, testing};
+    use crate::{Command, FeatureLevel, RowWrite, Settings, testing};
 
     /// A cluster with the member A, whose super has reported.
     fn cluster() -> World {

@@ -18,7 +18,7 @@ use crate::members::{Member, QueueState};
 use crate::points::address::PayoutAddress;
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 use crate::signed::Proof;
-use crate::{ClusterEvent, Digest, Effects, FeatureLevel, NodeId, Points, Rejection, Reply, RoundId, State};
+use crate::{ClusterEvent, Digest, Effects, NodeId, Points, Rejection, Reply, RoundId, Rule, State};
 
 pub mod key;
 pub mod maintenance;
@@ -105,19 +105,19 @@ pub enum OwnerAction {
         #[n(0)]
         reason: String,
     },
-    /// Gives the member an owner key, or another one. From feature level 5 on.
+    /// Gives the member an owner key, or another one.
     #[n(4)]
     SetOwner {
         #[n(0)]
         owner: NodeId,
     },
-    /// Gives the member another key at the next settlement. From feature level 5 on.
+    /// Gives the member another key at the next settlement.
     #[n(5)]
     ReplaceKey {
         #[n(0)]
         new_key: NodeId,
     },
-    /// Sets the address to which the member's points are paid out. From feature level 5 on.
+    /// Sets the address to which the member's points are paid out.
     #[n(6)]
     SetPayoutAddress {
         /// As it was signed; `None` clears the address.
@@ -140,14 +140,15 @@ impl OwnerAction {
         }
     }
 
-    /// The feature level from which all supers know it.
-    pub const fn level(&self) -> FeatureLevel {
+    /// The rule that introduced it.
+    pub const fn rule(&self) -> Rule {
         match self {
             Self::DeclareMaintenance { .. }
             | Self::EndMaintenance { .. }
             | Self::Retire { .. }
-            | Self::Object { .. } => FeatureLevel::THREE,
-            Self::SetOwner { .. } | Self::ReplaceKey { .. } | Self::SetPayoutAddress { .. } => FeatureLevel::FIVE,
+            | Self::Object { .. } => Rule::OwnerRequests,
+            Self::SetOwner { .. } | Self::ReplaceKey { .. } => Rule::OwnerKeys,
+            Self::SetPayoutAddress { .. } => Rule::Payouts,
         }
     }
 
@@ -315,9 +316,9 @@ impl State {
     /// The effect that a request would have; `None` if it repeats an earlier one. Supers call this before they propose a
     /// request, so that requests without effect stay out of the log.
     pub fn check_owner_request(&self, request: &OwnerRequest) -> Result<Option<OwnerChange>, Rejection> {
-        // Below level 3, the rejection names that level for every action, as in earlier releases.
-        self.require_level(FeatureLevel::THREE)?;
-        self.require_level(request.action.level())?;
+        // Without this rule, the rejection names its level for every action, as in earlier releases.
+        self.require(Rule::OwnerRequests)?;
+        self.require(request.action.rule())?;
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
         if self.has_effect_already(request) {
             return Ok(None);

@@ -18,8 +18,8 @@ use crate::checks::CheckMode;
 use crate::points::receipts::content_digest;
 use crate::policies::decide::Slot;
 use crate::{
-    AuthMethod, Digest, Effects, FeatureLevel, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite,
-    SettingChange, Settings, State,
+    AuthMethod, Digest, Effects, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite, Rule, SettingChange,
+    Settings, State,
 };
 
 mod history;
@@ -152,7 +152,7 @@ pub enum Hold {
 impl State {
     /// Whether this super can report its file.
     pub fn accepts_file_of(&self, node: NodeId) -> bool {
-        self.has_level(FeatureLevel::EIGHT) && self.meta.seats.iter().any(|row| row.holder.node == node)
+        self.has(Rule::ConfigFileReports) && self.meta.seats.iter().any(|row| row.holder.node == node)
     }
 
     /// Whether a report would change nothing, so that it can stay out of the log.
@@ -252,7 +252,7 @@ impl State {
     fn has_file_key(&self, key: &FileKey) -> bool {
         let FileKey::Setting(name) = key else { return true };
         name == Settings::ACCEPT_VERSIONS
-            || Settings::KEYS.iter().any(|known| known.name == name && self.has_level(known.level()))
+            || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.rule()))
     }
 
     /// Whether the config file of any super names a setting.
@@ -335,7 +335,7 @@ impl State {
     /// After a restore, the backup's settings and policies apply, and not those of the file on the restoring machine.
     pub(crate) fn forget_all_files(&mut self, fx: &mut Effects) {
         self.meta.file_owner = None;
-        if !self.has_level(FeatureLevel::EIGHT) {
+        if !self.has(Rule::ConfigFileReports) {
             return;
         }
         let readers = self.meta.config_files.as_ref().map(|files| files.readers.clone());

@@ -7,15 +7,15 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use crate::operator::properties::RequiredLevel;
+use crate::operator::properties::RequiredRule;
 use crate::points::payout::PayoutRequest;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
 use crate::round::Presence;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, Operate, Operation,
-    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, NodeId, Operate, Operation,
+    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Rule, State,
 };
 
 mod settings;
@@ -33,8 +33,8 @@ impl State {
         self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
         self.authorize(operate.author.as_ref(), self.role_for(&operate.operation))?;
-        if let RequiredLevel::Enforced(level) = operate.operation.properties().level {
-            self.require_level(level)?;
+        if let RequiredRule::Enforced(rule) = operate.operation.properties().rule {
+            self.require(rule)?;
         }
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         self.require_pending_edit(operate, fx)?;
@@ -125,7 +125,7 @@ impl State {
         let SlotRow { active, scheduled, .. } = self.slot(slot).row;
         let reply = self.activate(activation, decision.by, fx)?;
         let is_repeated =
-            self.has_level(FeatureLevel::FIVE) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled;
+            self.has(Rule::IdempotentOperations) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled;
         if let Reply::From { round, .. } = reply
             && !is_repeated
             && active != Some(policy)
@@ -241,7 +241,7 @@ impl State {
             return Err(Rejection::Malformed { what });
         }
         let (settled, span) = (self.meta.settled, self.meta.settings.moves_rounds);
-        let ignores_repeats = self.has_level(FeatureLevel::FIVE);
+        let ignores_repeats = self.has(Rule::IdempotentOperations);
         let row = &mut self.slot_mut(slot).row;
         // A repeated request would also accept the moves since the first one, and so double the limit.
         let was_accepted = row.moves_accepted > RoundId(0) && settled.since(row.moves_accepted) < span;
@@ -277,7 +277,7 @@ impl State {
         let no_member = self.no_member(&node);
         let member = self.members.get_mut(&node).ok_or(no_member)?;
         let from = member.profile.class;
-        if from == class && self.meta.level >= FeatureLevel::FIVE {
+        if from == class && self.meta.level.has(Rule::IdempotentOperations) {
             return Ok(Reply::Changed { count: 0 });
         }
         member.profile.class = class;

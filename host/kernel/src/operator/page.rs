@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::base::plain;
 use crate::members::labels;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, FeatureLevel, Rejection, Reply, State};
+use crate::{ChangeSubject, Effects, Rejection, Reply, Rule, State};
 
 pub const TITLE_CHARS: usize = 80;
 /// The text is in the row that every command writes, so it is an introduction and no document.
@@ -54,9 +54,9 @@ pub struct PageChange {
 }
 
 impl PageChange {
-    /// The feature level that this change needs. Supers of earlier releases would ignore a link.
-    pub const fn level(&self) -> FeatureLevel {
-        if self.link.is_some() { FeatureLevel::EIGHT } else { FeatureLevel::SEVEN }
+    /// The newest rule that this change needs. Supers of earlier releases would ignore a link.
+    pub const fn rule(&self) -> Rule {
+        if self.link.is_some() { Rule::PageLink } else { Rule::PageTexts }
     }
 }
 
@@ -134,7 +134,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::scripts::world::World;
-    use crate::{Operation, Settings};
+    use crate::{FeatureLevel, Operation, Settings};
 
     #[test]
     fn each_text_is_set_kept_or_cleared_alone_and_stays_plain() {

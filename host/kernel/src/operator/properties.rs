@@ -5,7 +5,7 @@ use crate::members::admission::Terms;
 use crate::policies::approval::Scope;
 use crate::policies::decide::Slot;
 use crate::supers::permits::TrustedRole;
-use crate::{Digest, FeatureLevel, NodeId, Operation};
+use crate::{Digest, NodeId, Operation, Rule};
 
 /// What the code around an operation must know about it, apart from its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Properties {
     pub role: RequiredRole,
     /// The data whose [tag](crate::operator::tags) can be the condition of the operation; `None` if it accepts no tag.
     pub target: Option<Target>,
-    pub level: RequiredLevel,
+    pub rule: RequiredRule,
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
     pub consent: Consent,
@@ -44,13 +44,13 @@ pub enum Target {
     Validators,
 }
 
-/// The feature level from which all supers know an operation and its arguments. No super may propose it earlier.
+/// The rule that introduced an operation and its arguments. No super may propose it earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequiredLevel {
-    /// `apply` refuses the operation below this level. New operations use this.
-    Enforced(FeatureLevel),
-    /// Only the proposing super checks the level. Earlier releases apply the operation at any level, so `apply` must too.
-    Assumed(FeatureLevel),
+pub enum RequiredRule {
+    /// `apply` refuses the operation without this rule. New operations use this.
+    Enforced(Rule),
+    /// Only the proposing super checks the rule. Earlier releases apply the operation at any level, so `apply` must too.
+    Assumed(Rule),
 }
 
 /// What a leader does with a command while the states of the supers are [disputed](crate::machine::divergence).
@@ -87,29 +87,30 @@ impl Operation {
         use AfterRestore::{Kept, Undone};
         use Consent::{AdmitsSuper, Approvers, Nobody, Socket};
         use InDispute::{Allowed, Refused};
-        use RequiredLevel::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
+        use RequiredRule::{Assumed, Enforced};
         use Target::{Class, Labels, Policies, Settings, Validators};
 
-        let [any, one, two, three, four, five] = [0, 1, 2, 3, 4, 5].map(FeatureLevel);
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
         // Supers of earlier releases ignore a scheme.
-        let level_of = |endpoint: &Option<Endpoint>| {
+        let with_endpoint = |endpoint: &Option<Endpoint>, rule| {
             let has_scheme = endpoint.as_ref().is_some_and(|endpoint| endpoint.service.scheme.is_some());
-            Enforced(if has_scheme { FeatureLevel::SEVEN } else { five })
+            Enforced(if has_scheme { Rule::EndpointSchemes } else { rule })
         };
         // An owner chooses where the pay goes.
         let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
-        let (role, target, level, in_dispute, after_restore, consent) = match self {
-            Self::AcceptRound => (Admin, None, Assumed(any), Allowed, Kept, Nobody),
-            Self::RewindTime { .. } | Self::ConfirmTime => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
-            Self::ConfirmRestore => (Admin, None, Enforced(FeatureLevel::SIX), Allowed, Undone, Nobody),
-            Self::Recover(_) => (Admin, None, Enforced(FeatureLevel::SIX), Refused, Kept, Socket),
-            Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
-                (Admin, Some(Settings), Assumed(any), Allowed, Kept, Approvers(Scope::Settings))
+        let (role, target, rule, in_dispute, after_restore, consent) = match self {
+            Self::AcceptRound => (Admin, None, Assumed(Rule::Original), Allowed, Kept, Nobody),
+            Self::RewindTime { .. } | Self::ConfirmTime => {
+                (Admin, None, Enforced(Rule::TimeCorrections), Allowed, Kept, Nobody)
             }
-            Self::ReadFile(_) => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Undone, Nobody),
+            Self::ConfirmRestore => (Admin, None, Enforced(Rule::RestoreRecovery), Allowed, Undone, Nobody),
+            Self::Recover(_) => (Admin, None, Enforced(Rule::RestoreRecovery), Refused, Kept, Socket),
+            Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
+                (Admin, Some(Settings), Assumed(Rule::Original), Allowed, Kept, Approvers(Scope::Settings))
+            }
+            Self::ReadFile(_) => (Admin, None, Enforced(Rule::ConfigFileReports), Allowed, Undone, Nobody),
 
             Self::AcceptMoves(slot)
             | Self::Activate { slot, .. }
@@ -117,69 +118,88 @@ impl Operation {
             | Self::Rollback(slot)
             | Self::SetBuiltin { slot, .. }
             | Self::SetShadow { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Assumed(slot.level()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Assumed(slot.rule()), Allowed, Kept, Nobody)
             }
             Self::StoreFilePolicy { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Enforced(slot.level()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Enforced(slot.rule()), Allowed, Kept, Nobody)
             }
-            Self::SetApprovers(_) => (Admin, None, Enforced(five), Allowed, Kept, Nobody),
-            Self::ResetApprovers => (Admin, None, Enforced(FeatureLevel::SIX), Allowed, Kept, Socket),
+            Self::SetApprovers(_) => (Admin, None, Enforced(Rule::PolicyApprovals), Allowed, Kept, Nobody),
+            Self::ResetApprovers => (Admin, None, Enforced(Rule::ApproverReset), Allowed, Kept, Socket),
 
-            Self::Ban { .. } => (Operator, None, Assumed(any), Allowed, Kept, Nobody),
-            Self::LiftNodes(_) | Self::LiftPolicy { .. } => (Operator, None, Assumed(any), Allowed, Kept, Nobody),
-            Self::AnswerObjection { number: None, .. } => (Operator, None, Assumed(three), Allowed, Kept, Nobody),
-            Self::AnswerObjection { number: Some(_), .. } => (Operator, None, Assumed(five), Allowed, Kept, Nobody),
-            Self::SetClass { node, .. } => (Operator, Some(Class(*node)), Assumed(any), Allowed, Kept, Nobody),
-            Self::ApproveEndpoint { endpoint, .. } => (Admin, None, level_of(endpoint), Allowed, Kept, Nobody),
-            Self::ChangeList(_) => (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody),
-            Self::SyncList(_) => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Kept, Nobody),
-            Self::VerifyOwner { .. } => {
-                (Admin, None, Enforced(FeatureLevel::SEVEN), Allowed, Kept, Approvers(Scope::Payouts))
+            Self::Ban { .. } => (Operator, None, Assumed(Rule::Original), Allowed, Kept, Nobody),
+            Self::LiftNodes(_) | Self::LiftPolicy { .. } => {
+                (Operator, None, Assumed(Rule::Original), Allowed, Kept, Nobody)
             }
+            Self::AnswerObjection { number: None, .. } => {
+                (Operator, None, Assumed(Rule::OwnerRequests), Allowed, Kept, Nobody)
+            }
+            Self::AnswerObjection { number: Some(_), .. } => {
+                (Operator, None, Assumed(Rule::NumberedObjections), Allowed, Kept, Nobody)
+            }
+            Self::SetClass { node, .. } => {
+                (Operator, Some(Class(*node)), Assumed(Rule::Original), Allowed, Kept, Nobody)
+            }
+            Self::ApproveEndpoint { endpoint, .. } => {
+                (Admin, None, with_endpoint(endpoint, Rule::Checks), Allowed, Kept, Nobody)
+            }
+            Self::ChangeList(_) => (Admin, None, Enforced(Rule::Lists), Allowed, Kept, Nobody),
+            Self::SyncList(_) => (Admin, None, Enforced(Rule::AtomicPlans), Allowed, Kept, Nobody),
+            Self::VerifyOwner { .. } => (Admin, None, Enforced(Rule::Lists), Allowed, Kept, Approvers(Scope::Payouts)),
             Self::SetLabels { node, .. } => {
-                (Operator, Some(Labels(*node)), Enforced(FeatureLevel::SEVEN), Allowed, Kept, Nobody)
+                (Operator, Some(Labels(*node)), Enforced(Rule::Labels), Allowed, Kept, Nobody)
             }
-            Self::SetPage(change) => (Operator, None, Enforced(change.level()), Allowed, Kept, Nobody),
+            Self::SetPage(change) => (Operator, None, Enforced(change.rule()), Allowed, Kept, Nobody),
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
-                (Admin, None, Assumed(two), Allowed, Kept, Nobody)
+                (Admin, None, Assumed(Rule::MemberRemoval), Allowed, Kept, Nobody)
             }
             Self::Invite { terms, .. } => {
-                (with_terms(terms, Operator), None, level_of(&terms.endpoint), Allowed, Undone, for_owner(terms))
+                let rule = with_endpoint(&terms.endpoint, Rule::Admission);
+                (with_terms(terms, Operator), None, rule, Allowed, Undone, for_owner(terms))
             }
             Self::Admit { node, terms } => {
-                (with_terms(terms, ByKey(*node)), None, level_of(&terms.endpoint), Allowed, Kept, for_owner(terms))
+                let rule = with_endpoint(&terms.endpoint, Rule::Admission);
+                (with_terms(terms, ByKey(*node)), None, rule, Allowed, Kept, for_owner(terms))
             }
-            Self::Expel(_) => (Operator, None, Enforced(five), Allowed, Kept, Nobody),
+            Self::Expel(_) => (Operator, None, Enforced(Rule::Admission), Allowed, Kept, Nobody),
 
-            Self::Compensate(_) => (Admin, None, Assumed(any), Allowed, Kept, Approvers(Scope::Compensations)),
-            Self::CompensateOnce { .. } => (Admin, None, Assumed(one), Allowed, Kept, Approvers(Scope::Compensations)),
-            Self::ClosePayout { .. } => (Admin, None, Enforced(five), Refused, Kept, Approvers(Scope::Payouts)),
-            Self::ClosePayoutWith(_) | Self::ReturnPayout { .. } => {
-                (Admin, None, Enforced(FeatureLevel::SIX), Refused, Kept, Approvers(Scope::Payouts))
+            Self::Compensate(_) => {
+                (Admin, None, Assumed(Rule::Original), Allowed, Kept, Approvers(Scope::Compensations))
+            }
+            Self::CompensateOnce { .. } => {
+                (Admin, None, Assumed(Rule::CompensationKeys), Allowed, Kept, Approvers(Scope::Compensations))
+            }
+            Self::ClosePayout { .. } => {
+                (Admin, None, Enforced(Rule::Payouts), Refused, Kept, Approvers(Scope::Payouts))
+            }
+            Self::ClosePayoutWith(_) => {
+                (Admin, None, Enforced(Rule::PayoutTerms), Refused, Kept, Approvers(Scope::Payouts))
+            }
+            Self::ReturnPayout { .. } => {
+                (Admin, None, Enforced(Rule::PayoutReturns), Refused, Kept, Approvers(Scope::Payouts))
             }
 
             Self::AddValidator(_) | Self::RemoveValidator(_) => {
-                (Admin, Some(Validators), Assumed(any), Allowed, Undone, Nobody)
+                (Admin, Some(Validators), Assumed(Rule::Original), Allowed, Undone, Nobody)
             }
-            Self::RetryBatch(_) => (Admin, None, Assumed(any), Allowed, Undone, Nobody),
-            Self::RetryBatches => (Admin, None, Enforced(FeatureLevel::EIGHT), Allowed, Undone, Nobody),
-            Self::StoreGroupChange { .. } => (Admin, None, Assumed(two), Allowed, Undone, Nobody),
+            Self::RetryBatch(_) => (Admin, None, Assumed(Rule::Original), Allowed, Undone, Nobody),
+            Self::RetryBatches => (Admin, None, Enforced(Rule::RetryAllBatches), Allowed, Undone, Nobody),
+            Self::StoreGroupChange { .. } => (Admin, None, Assumed(Rule::IdempotencyKeys), Allowed, Undone, Nobody),
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
-                (Admin, None, Assumed(four), Allowed, Undone, AdmitsSuper)
+                (Admin, None, Assumed(Rule::Permits), Allowed, Undone, AdmitsSuper)
             }
-            Self::IssuePermit { .. } => (Admin, None, Assumed(four), Allowed, Undone, Nobody),
-            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(four), Allowed, Kept, Nobody),
-            Self::UsePermit { .. } => (Admin, None, Assumed(four), Allowed, Kept, Nobody),
-            Self::AddOperator { .. } => (Admin, None, Enforced(five), Allowed, Undone, Nobody),
-            Self::RevokeOperator(_) => (Admin, None, Assumed(five), Allowed, Kept, Nobody),
+            Self::IssuePermit { .. } => (Admin, None, Assumed(Rule::Permits), Allowed, Undone, Nobody),
+            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(Rule::Permits), Allowed, Kept, Nobody),
+            Self::UsePermit { .. } => (Admin, None, Assumed(Rule::Permits), Allowed, Kept, Nobody),
+            Self::AddOperator { .. } => (Admin, None, Enforced(Rule::NamedOperators), Allowed, Undone, Nobody),
+            Self::RevokeOperator(_) => (Admin, None, Assumed(Rule::NamedOperators), Allowed, Kept, Nobody),
         };
-        Properties { role, target, level, in_dispute, after_restore, consent }
+        Properties { role, target, rule, in_dispute, after_restore, consent }
     }
 
-    /// The feature level that the cluster must have reached before a super proposes this operation.
-    pub fn level(&self) -> FeatureLevel {
-        let (RequiredLevel::Enforced(level) | RequiredLevel::Assumed(level)) = self.properties().level;
-        level
+    /// The newest rule that the cluster must have before a super proposes this operation.
+    pub fn rule(&self) -> Rule {
+        let (RequiredRule::Enforced(rule) | RequiredRule::Assumed(rule)) = self.properties().rule;
+        rule
     }
 
     /// The slot whose policies it changes.

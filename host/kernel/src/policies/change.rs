@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::name_of;
-use crate::{ChangeLogEntry, ChangeSubject, Digest, FeatureLevel, State};
+use crate::{ChangeLogEntry, ChangeSubject, Digest, Rule, State};
 
 /// How a slot gets another policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -34,7 +34,7 @@ impl State {
     ) -> ChangeLogEntry {
         ChangeLogEntry {
             now_ms: self.meta.stamp_ms,
-            policy_change: self.has_level(FeatureLevel::FIVE).then_some(kind),
+            policy_change: self.has(Rule::PolicyChangeKinds).then_some(kind),
             interval_ms: self.logged_interval_ms(),
             ..ChangeLogEntry::new(subject, name_of(from), name_of(to))
         }
@@ -42,7 +42,7 @@ impl State {
 
     /// See [`ChangeLogEntry::interval_ms`].
     pub(crate) fn logged_interval_ms(&self) -> Option<u64> {
-        self.has_level(FeatureLevel::FIVE).then_some(self.meta.settings.interval_ms)
+        self.has(Rule::LoggedInterval).then_some(self.meta.settings.interval_ms)
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
     use crate::policies::decide::{FaultKind, Slot};
     use crate::scripts::world::{SimulatedRound, World, policy};
-    use crate::{Operation, Outcome, RowWrite, SettingChange, Settings};
+    use crate::{FeatureLevel, Operation, Outcome, RowWrite, SettingChange, Settings};
 
     fn lines(outcome: Outcome) -> Vec<ChangeLogEntry> {
         let line = |write| if let RowWrite::Change(line) = write { Some(line) } else { None };

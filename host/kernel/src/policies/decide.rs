@@ -15,7 +15,7 @@ use minicbor::{Decode, Encode};
 use crate::checks::exchange::{Reply, Request, Seed, Transport};
 use crate::checks::result::Verdict;
 use crate::records::review::Review;
-use crate::{FeatureLevel, Settings};
+use crate::{Rule, Settings};
 
 mod call;
 mod check;
@@ -104,10 +104,10 @@ pub struct Description {
 }
 
 impl Description {
-    /// The feature level from which nodes can provide the policy's inputs.
-    pub fn level(&self) -> FeatureLevel {
-        let authors = if self.reads_authors { FeatureLevel::EIGHT } else { FeatureLevel(0) };
-        self.columns().map(|column| column.level()).fold(authors, Ord::max)
+    /// The newest rule that nodes need to provide the policy's inputs.
+    pub fn rule(&self) -> Rule {
+        let authors = if self.reads_authors { Rule::AuthorFacts } else { Rule::Original };
+        self.columns().map(|column| column.rule()).fold(authors, Ord::max)
     }
 }
 

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use super::{ScheduledActivation, SlotRow};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::policies::decide::Slot;
-use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, FeatureLevel, Rejection, Reply, RowWrite, State};
+use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Rejection, Reply, RowWrite, Rule, State};
 
 /// An operator's rollback, stored until another policy becomes active.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -65,7 +65,7 @@ impl State {
                 Reply::From { round, memory_empty, strikes_reset }
             }
         };
-        if self.has_level(FeatureLevel::FIVE) {
+        if self.has(Rule::FinalRollbacks) {
             let row = &mut self.slot_mut(slot).row;
             row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
             fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
@@ -75,7 +75,7 @@ impl State {
 
     /// Cancels the scheduled activation. Without one, the request repeats the last rollback, or is refused.
     fn roll_back_without_target(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
-        let keeps_automatic = self.has_level(FeatureLevel::FIVE);
+        let keeps_automatic = self.has(Rule::FinalRollbacks);
         let row = &mut self.slot_mut(slot).row;
         let Some(scheduled) = row.scheduled else {
             return row.completed_rollback().map(|last| last.reply.clone()).ok_or(Rejection::NothingToRollBack);

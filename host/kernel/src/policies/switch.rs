@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use super::Memory;
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
-use crate::{ClusterEvent, Digest, Effects, FeatureLevel, MemberNumber, PolicyEventKind, RoundId, RowWrite, State};
+use crate::{ClusterEvent, Digest, Effects, MemberNumber, PolicyEventKind, RoundId, RowWrite, Rule, State};
 
 /// Size of the strikes at the end of each row of saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
@@ -32,7 +32,7 @@ impl State {
             let is_previous = scheduled.policy.is_some() && row.previous == scheduled.policy;
             if inherits_memory {
                 self.slot_mut(slot).saved_memory = Memory::default();
-            } else if slot == Slot::Ban && self.has_level(FeatureLevel::ONE) {
+            } else if slot == Slot::Ban && self.has(Rule::StrikesPerPolicy) {
                 self.swap_memory(is_previous, bytes, fx);
             } else {
                 let state = self.slot_mut(slot);
@@ -47,7 +47,7 @@ impl State {
                 self.forget_pending_bans(fx);
             }
         }
-        let raised = Some(&self.meta.settings).filter(|_| self.has_level(FeatureLevel::ONE));
+        let raised = Some(&self.meta.settings).filter(|_| self.has(Rule::LoweredLimits));
         let raised = raised.and_then(|settings| guardrails::raised_limits(None, settings));
         let state = self.slot_mut(slot);
         if scheduled.is_rollback {

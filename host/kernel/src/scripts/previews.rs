@@ -48,7 +48,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
                 // Several network groups in one /48.
                 bytes[7] = random.below(3) as u8;
             }
-            if world.state.has_level(FeatureLevel::SIX) && random.below(16) == 0 {
+            if world.state.meta.level >= FeatureLevel::SIX && random.below(16) == 0 {
                 command = payout_command(&world, &mut random);
             }
             let before = world.state.clone();
@@ -139,7 +139,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert!(refusal.is_some() || outcome.writes.iter().map(points).sum::<i64>() == preview.total.0);
         Some("compensation")
     } else if let Operation::ClosePayout { name, minimum } = operation
-        && state.has_level(operation.level())
+        && state.has(operation.rule())
     {
         compare_payout(state, &PayoutRequest::new(name, *minimum), outcome);
         Some("payout")
@@ -158,7 +158,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert_eq!((share.members as usize, share.points.0), (lines.len(), lines.iter().sum()));
         (share.members > 0).then_some("return")
     } else if let Operation::RemoveAbsentMembers { days } = operation
-        && state.has_level(operation.level())
+        && state.has(operation.rule())
     {
         let removed: Vec<NodeId> = outcome
             .writes

@@ -66,7 +66,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     let mut world = World::at_level(level_at(0), settings, &["flat", "strikes:1,2,3,4"]);
     let mut case_counts: BTreeMap<&'static str, u32> = BTreeMap::new();
     for step in 0..COMMANDS {
-        if !world.state.has_level(level_at(step)) {
+        if world.state.meta.level < level_at(step) {
             world.raise_level(level_at(step));
         }
         let command = generator.command(&mut world);

@@ -83,7 +83,7 @@ impl World {
         let founder = Super { node: node("super"), name: "s0".into(), address: "localhost:1".into() };
         world.apply(testing::create(CreateCluster { founder, ..testing::creation(node("super"), settings, START_MS) }));
         world.apply(testing::start_term(1, node("super"), START_MS));
-        if !world.state.has_level(level) {
+        if world.state.meta.level < level {
             world.raise_level(level);
         }
         for policy_name in policies {

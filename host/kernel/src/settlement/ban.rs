@@ -25,8 +25,8 @@ use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection, Reply,
-    RoundId, Settings, Standing, State,
+    ChangeSubject, ClusterEvent, Digest, Effects, LogIndex, Move, MoveCause, NodeId, Rejection, Reply, RoundId, Rule,
+    Settings, Standing, State,
 };
 
 /// The ban of a member.
@@ -92,7 +92,7 @@ impl State {
         if from != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
         }
-        let starts_afresh = self.meta.level >= FeatureLevel::ONE;
+        let starts_afresh = self.meta.level.has(Rule::FreshStartAfterBan);
         member.hot.standing = Standing::Probation;
         member.hot.serves_ban = false;
         member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
@@ -135,7 +135,7 @@ impl State {
 
     /// The counts [`banned`](crate::RoundRecord::banned) and [`left`](crate::RoundRecord::left) of the next round.
     pub(crate) fn count_outside_queue(&self) -> (u32, u32) {
-        if self.members.len() == self.queue.len() || !self.has_level(FeatureLevel::FIVE) {
+        if self.members.len() == self.queue.len() || !self.has(Rule::BannedCount) {
             return (0, 0);
         }
         let mut banned = 0;

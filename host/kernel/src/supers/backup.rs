@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{FeatureLevel, Rejection, Reply, State};
+use crate::{Rejection, Reply, Rule, State};
 
 /// The age from which a daily backup is overdue, ms. The rule `PingwardBackupOld` has the same limit.
 pub const OVERDUE_MS: u64 = 26 * 3_600_000;
@@ -20,7 +20,7 @@ pub struct RecordBackup {
 
 impl State {
     pub(crate) fn record_backup(&mut self, backup: RecordBackup) -> Result<Reply, Rejection> {
-        self.require_level(FeatureLevel::EIGHT)?;
+        self.require(Rule::BackupTime)?;
         self.meta.last_backup_ms = Some(self.advance_time(backup.now_ms));
         Ok(Reply::Done)
     }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
     use crate::scripts::world::World;
     use crate::time::{AdjustTime, ClockOffsets};
-    use crate::{Command, Settings};
+    use crate::{Command, FeatureLevel, Settings};
 
     fn record(world: &mut World) -> Result<Reply, Rejection> {
         world.apply(Command::RecordBackup(RecordBackup { now_ms: world.now_ms })).reply

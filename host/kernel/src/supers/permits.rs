@@ -16,7 +16,7 @@ use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
-use crate::{AuthMethod, ChangeSubject, Digest, Effects, FeatureLevel, NodeId, Rejection, Reply, State};
+use crate::{AuthMethod, ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, Rule, State};
 
 crate::named_enum! {
     /// A role that needs the operator's consent.
@@ -150,7 +150,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        if self.has_level(FeatureLevel::EIGHT) {
+        if self.has(Rule::FileValidatorCheck) {
             let Validator { node, name, address, .. } = validator.clone();
             self.check_listed(&Applicant { node, name, address, role: TrustedRole::Validator })?;
         }

@@ -21,8 +21,8 @@ use crate::base::limits::ANCESTORS;
 use crate::members::{Absence, QueueState};
 use crate::round::{Presence, SeatRow};
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, FeatureLevel, Genesis, LogIndex, MemberNumber,
-    Rejection, Reply, Restore, RoundId, RowWrite, Seat, State,
+    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Genesis, LogIndex, MemberNumber, Rejection, Reply,
+    Restore, RoundId, RowWrite, Rule, Seat, State,
 };
 
 mod balances;
@@ -44,13 +44,13 @@ pub struct RestoreHistory {
     /// as joins.
     #[n(1)]
     pub returned: u32,
-    /// `None` once an admin has confirmed the restore, and after a restore below [`FeatureLevel::SIX`].
+    /// `None` once an admin has confirmed the restore, and after a restore before [`Rule::RestoreRecovery`].
     #[n(2)]
     pub report: Option<RestoreReport>,
-    /// The members from this number on are not in the backup. `None` after a restore below [`FeatureLevel::SIX`].
+    /// The members from this number on are not in the backup. `None` after a restore before [`Rule::RestoreRecovery`].
     #[n(3)]
     pub first_new_member: Option<MemberNumber>,
-    /// The report once it is confirmed; always `None` below [`FeatureLevel::SEVEN`].
+    /// The report once it is confirmed; always `None` before [`Rule::WholeRestoreReport`].
     #[n(4)]
     pub confirmed: Option<RestoreReport>,
 }
@@ -108,7 +108,7 @@ impl State {
         self.keep_restored_pool(fx);
         self.forget_passes(u8::MAX, fx);
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
-        let earlier_sets = if restore.level >= FeatureLevel::ONE {
+        let earlier_sets = if restore.level.has(Rule::RestoreHistory) {
             self.detach_members(fx);
             let mut ancestors = self.meta.restored.take().unwrap_or_default().ancestors;
             ancestors.push(before);
@@ -117,7 +117,7 @@ impl State {
             let report =
                 RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings: Vec::new() };
             let (report, first_new_member) =
-                (restore.level >= FeatureLevel::SIX).then_some((report, self.meta.next_number)).unzip();
+                (restore.level.has(Rule::RestoreRecovery)).then_some((report, self.meta.next_number)).unzip();
             self.meta.restored =
                 Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
             self.validators.earlier_sets(before)

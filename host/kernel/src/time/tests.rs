@@ -11,7 +11,8 @@ use crate::policies::decide::{Slot, flag};
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::supers::permits::TrustedRole;
 use crate::{
-    Command, Digest, Genesis, Leave, Operation, Points, Restore, RowWrite, Settings, Transfer, Transferred, testing,
+    Command, Digest, FeatureLevel, Genesis, Leave, Operation, Points, Restore, RowWrite, Settings, Transfer,
+    Transferred, testing,
 };
 
 const ROUND: i64 = 10_000;

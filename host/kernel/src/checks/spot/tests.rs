@@ -5,7 +5,7 @@ use crate::checks::tests::{NOT_FOUND, PASSED, V4, checked};
 use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
 use crate::scripts::world::{World, node, policy};
-use crate::{Command, Operation};
+use crate::{Command, FeatureLevel, Operation};
 
 fn row() -> NodeId {
     key_of("mirrors", "a")

@@ -236,7 +236,7 @@ pub enum Operation {
     /// Starts another attempt at a batch that no quorum signed, under the active signing policy.
     #[n(17)]
     RetryBatch(#[n(0)] u64),
-    /// Does the same for every unsealed batch. From feature level 8 on.
+    /// Does the same for every unsealed batch.
     #[n(140)]
     RetryBatches,
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
@@ -250,10 +250,10 @@ pub enum Operation {
         #[n(1)]
         lines: Vec<Compensation>,
     },
-    /// Removes a member that is out of the queue. From feature level 2 on.
+    /// Removes a member that is out of the queue.
     #[n(21)]
     RemoveMember(#[n(0)] NodeId),
-    /// Removes the members that could have joined again for some days, but did not. From feature level 2 on.
+    /// Removes the members that could have joined again for some days, but did not.
     #[n(22)]
     RemoveAbsentMembers {
         /// Number of days, at least.
@@ -261,14 +261,14 @@ pub enum Operation {
         days: u64,
     },
     /// Stores the answer to a change of the group of supers, which was made already, under the idempotency key of its
-    /// request. Has no other effect. From feature level 2 on.
+    /// request. Has no other effect.
     #[n(20)]
     StoreGroupChange {
         /// Replica number of the super that was added, promoted or removed.
         #[n(0)]
         replica: u64,
     },
-    /// Answers a member's open objection. From feature level 3 on.
+    /// Answers a member's open objection.
     #[n(80)]
     AnswerObjection {
         /// The member.
@@ -280,11 +280,11 @@ pub enum Operation {
         /// The text for the owner. It may be longer than the reason of other decisions.
         #[n(2)]
         reason: String,
-        /// Number of the objection; `None` = the oldest open one. From feature level 5 on.
+        /// Number of the objection; `None` = the oldest open one.
         #[n(3)]
         number: Option<u32>,
     },
-    /// Lets one node that knows a secret join. From feature level 4 on.
+    /// Lets one node that knows a secret join.
     #[n(81)]
     IssuePermit {
         /// SHA-256 of the secret.
@@ -297,10 +297,10 @@ pub enum Operation {
         #[n(2)]
         valid_ms: u64,
     },
-    /// Deletes the permit with this digest. From feature level 4 on.
+    /// Deletes the permit with this digest.
     #[n(82)]
     RevokePermit(#[n(0)] Digest),
-    /// Gives a permit to a node that has shown its secret to a super. From feature level 4 on.
+    /// Gives a permit to a node that has shown its secret to a super.
     #[n(83)]
     UsePermit {
         /// SHA-256 of the secret.
@@ -310,17 +310,17 @@ pub enum Operation {
         #[n(1)]
         applicant: Applicant,
     },
-    /// Sets the cluster's time back to that of the supers' clocks. From feature level 5 on.
+    /// Sets the cluster's time back to that of the supers' clocks.
     #[n(90)]
     RewindTime {
         /// The current time as the operator knows it, ms since 1970. The clocks must be close to it.
         #[n(0)]
         true_ms: u64,
     },
-    /// Confirms the jumps of the cluster's time. From feature level 5 on.
+    /// Confirms the jumps of the cluster's time.
     #[n(91)]
     ConfirmTime,
-    /// Lets the supers check a member at another address than that of its connection. From feature level 5 on.
+    /// Lets the supers check a member at another address than that of its connection.
     #[n(92)]
     ApproveEndpoint {
         /// The member.
@@ -330,7 +330,7 @@ pub enum Operation {
         #[n(1)]
         endpoint: Option<Endpoint>,
     },
-    /// Lets followers that know a secret join. [`Operation::RevokePermit`] ends it. From feature level 5 on.
+    /// Lets followers that know a secret join. [`Operation::RevokePermit`] ends it.
     #[n(93)]
     Invite {
         /// SHA-256 of the secret.
@@ -345,7 +345,7 @@ pub enum Operation {
         #[n(3)]
         terms: Terms,
     },
-    /// Lets a key join without an invitation. From feature level 5 on.
+    /// Lets a key join without an invitation.
     #[n(94)]
     Admit {
         #[n(0)]
@@ -353,10 +353,10 @@ pub enum Operation {
         #[n(1)]
         terms: Terms,
     },
-    /// Refuses a key for good, whether it is a member or not. From feature level 5 on.
+    /// Refuses a key for good, whether it is a member or not.
     #[n(95)]
     Expel(#[n(0)] NodeId),
-    /// Adds a named operator. From feature level 5 on.
+    /// Adds a named operator.
     #[n(96)]
     AddOperator {
         #[n(0)]
@@ -370,17 +370,16 @@ pub enum Operation {
         #[n(3)]
         valid_ms: Option<u64>,
     },
-    /// Deletes the operator with this name, from feature level 6 on with the tokens that it has created. From feature level 5 on.
+    /// Deletes the operator with this name, from feature level 6 on with the tokens that it has created.
     #[n(97)]
     RevokeOperator(#[n(0)] String),
-    /// Replaces the keys that approve policies by the list in a signed payload. From feature level 5 on.
+    /// Replaces the keys that approve policies by the list in a signed payload.
     #[n(98)]
     SetApprovers(#[n(0)] Proof),
-    /// Removes the list of approvers without their signatures. From feature level 6 on.
+    /// Removes the list of approvers without their signatures.
     #[n(107)]
     ResetApprovers,
     /// Pays out the earned points of all members with a payout address, unless a payout with this name is closed already.
-    /// From feature level 5 on.
     #[n(99)]
     ClosePayout {
         #[n(0)]
@@ -389,10 +388,10 @@ pub enum Operation {
         #[n(1)]
         minimum: u64,
     },
-    /// The same as [`Operation::ClosePayout`], with a price, a cut-off or the digest of a preview. From feature level 6 on.
+    /// The same as [`Operation::ClosePayout`], with a price, a cut-off or the digest of a preview.
     #[n(100)]
     ClosePayoutWith(#[n(0)] Box<PayoutRequest>),
-    /// Moves rows of a payout back to the earned points, unless they are returned already. From feature level 6 on.
+    /// Moves rows of a payout back to the earned points, unless they are returned already.
     #[n(101)]
     ReturnPayout {
         #[n(0)]
@@ -401,21 +400,21 @@ pub enum Operation {
         #[n(1)]
         rows: Vec<(u32, PayoutRow)>,
     },
-    /// Accepts the losses of a restore, so that payouts can be closed again. From feature level 6 on.
+    /// Accepts the losses of a restore, so that payouts can be closed again.
     #[n(104)]
     ConfirmRestore,
     /// Applies a decision again that followed the restored backup. The restoring node applies it before the log exists; it
-    /// is never proposed. From feature level 6 on.
+    /// is never proposed.
     #[n(105)]
     Recover(#[n(0)] Box<Recovery>),
-    /// Adds, changes and drops members of a list. From feature level 7 on.
+    /// Adds, changes and drops members of a list.
     #[n(108)]
     ChangeList(#[n(0)] Box<ListChange>),
     /// Makes all changes of a sync, or none if its plan is outdated. From feature level 8 on, supers propose this instead
     /// of [`Operation::ChangeList`].
     #[n(130)]
     SyncList(#[n(0)] Box<ListSync>),
-    /// Gives a listed member its first owner. From feature level 7 on.
+    /// Gives a listed member its first owner.
     #[n(109)]
     VerifyOwner {
         #[n(0)]
@@ -423,7 +422,7 @@ pub enum Operation {
         #[n(1)]
         owner: NodeId,
     },
-    /// Sets labels of a member. From feature level 7 on.
+    /// Sets labels of a member.
     #[n(110)]
     SetLabels {
         #[n(0)]
@@ -432,7 +431,7 @@ pub enum Operation {
         #[n(1)]
         labels: Vec<(String, String)>,
     },
-    /// Changes the texts of the first page. From feature level 7 on.
+    /// Changes the texts of the first page.
     #[n(111)]
     SetPage(#[n(0)] Box<PageChange>),
 }

@@ -2,7 +2,7 @@
 
 use super::{Author, Command, Operate, Operation};
 use crate::operator::properties::InDispute;
-use crate::{FeatureLevel, NodeId};
+use crate::{NodeId, Rule};
 
 impl Command {
     /// Its name in logs and counters.
@@ -41,19 +41,21 @@ impl Command {
         }
     }
 
-    /// The feature level that the cluster must have reached before a super proposes it. A super of an earlier release could
+    /// The newest rule that the cluster must have before a super proposes it. A super of an earlier release could
     /// not decode the command, or would apply it differently.
-    pub fn level(&self) -> FeatureLevel {
+    pub fn rule(&self) -> Rule {
         match self {
-            Self::Operate(operate) => operate.operation.level(),
-            Self::OperateIf(conditional) => conditional.operate.operation.level(),
-            Self::OperateOnce(once) => once.operate.operation.level().max(FeatureLevel::TWO),
-            Self::Owner(request) => request.action.level(),
-            Self::Stage(stage) => stage.slot.level().max(stage.description.level()),
-            Self::SealStatement(_) => FeatureLevel::THREE,
-            Self::Approve(approval) => approval.level(),
-            Self::AdjustTime(_) => FeatureLevel::FIVE,
-            Self::SpotChecks(_) | Self::RecordBackup(_) | Self::RenewAttempt(_) => FeatureLevel::EIGHT,
+            Self::Operate(operate) => operate.operation.rule(),
+            Self::OperateIf(conditional) => conditional.operate.operation.rule(),
+            Self::OperateOnce(once) => once.operate.operation.rule().max(Rule::IdempotencyKeys),
+            Self::Owner(request) => request.action.rule(),
+            Self::Stage(stage) => stage.slot.rule().max(stage.description.rule()),
+            Self::SealStatement(_) => Rule::Statements,
+            Self::Approve(approval) => approval.rule(),
+            Self::AdjustTime(_) => Rule::TimeCorrections,
+            Self::SpotChecks(_) => Rule::SpotChecks,
+            Self::RecordBackup(_) => Rule::BackupTime,
+            Self::RenewAttempt(_) => Rule::AttemptRenewal,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -72,7 +74,7 @@ impl Command {
             | Self::Evidence(_)
             | Self::ValidatorConnected(_)
             | Self::PolicyReadiness(_)
-            | Self::RaiseLevel(_) => FeatureLevel(0),
+            | Self::RaiseLevel(_) => Rule::Original,
         }
     }
 

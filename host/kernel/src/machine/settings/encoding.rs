@@ -6,19 +6,22 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{SettingKey, Settings};
-use crate::FeatureLevel;
+use crate::Rule;
 
 /// Position of `accept_versions`, which is the last one.
 const VERSIONS_POSITION: u64 = 100;
 
 impl SettingKey {
-    /// The feature level from which all supers know the key.
-    pub const fn level(&self) -> FeatureLevel {
+    /// The rule that introduced the key.
+    pub const fn rule(&self) -> Rule {
         match self.position {
-            0..=50 => FeatureLevel(0),
-            51..=54 => FeatureLevel::THREE,
-            55..=57 => FeatureLevel::FIVE,
-            _ => FeatureLevel::SIX,
+            0..=50 => Rule::Original,
+            51 => Rule::Statements,
+            52..=53 => Rule::Reliability,
+            54 => Rule::OwnerRequests,
+            55..=56 => Rule::Checks,
+            57 => Rule::Admission,
+            _ => Rule::PayoutAddressSettings,
         }
     }
 
@@ -32,7 +35,7 @@ impl<C> Encode<C> for Settings {
         e.array(VERSIONS_POSITION + 1)?;
         for position in 0..VERSIONS_POSITION {
             e.encode(SettingKey::at(position).and_then(|key| {
-                self.number(key.name).filter(|value| key.level() == FeatureLevel(0) || *value != key.default)
+                self.number(key.name).filter(|value| key.rule() == Rule::Original || *value != key.default)
             }))?;
         }
         e.encode(&self.accept_versions)?.ok()

@@ -3,7 +3,7 @@ use crate::members::{Hello, HelloRejection};
 use crate::operator::names::OperatorRole;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::tests::id;
-use crate::{Command, Ip, Operation, SettingChange};
+use crate::{Command, FeatureLevel, Ip, Operation, SettingChange};
 
 const HOUR_MS: u64 = 3_600_000;
 

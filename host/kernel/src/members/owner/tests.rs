@@ -8,7 +8,7 @@ use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{Slot, flag};
 use crate::round::guard;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{Command, Leave, Meta, Operation, Settings, Standing, testing};
+use crate::{Command, FeatureLevel, Leave, Meta, Operation, Settings, Standing, testing};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;

@@ -6,7 +6,7 @@ use crate::base::random::Random;
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{START_MS, SimulatedRound, World, node};
 use crate::testing::{self, PolicyUpload};
-use crate::{Command, Genesis, Restore, Super};
+use crate::{Command, FeatureLevel, Genesis, Restore, Super};
 
 const SETTING: &str = "round.second_ping_bp";
 const POLICY: FileKey = FileKey::Policy(Slot::Reward);

@@ -3,7 +3,7 @@ use crate::members::admission::Terms;
 use crate::policies::decide::Slot;
 use crate::scripts::world::{World, node};
 use crate::signed::tests::id;
-use crate::{AuthMethod, Command, Genesis, Operate, Outcome, Restore, RowWrite};
+use crate::{AuthMethod, Command, FeatureLevel, Genesis, Operate, Outcome, Restore, RowWrite};
 
 fn add(name: &str, role: OperatorRole, token: &str) -> Operation {
     Operation::AddOperator { name: name.into(), role, digest: Digest::of(token.as_bytes()), valid_ms: Some(60_000) }

@@ -9,7 +9,7 @@ use crate::points::payout::{CutOff, PayoutRequest};
 use crate::policies::decide::FaultKind;
 use crate::scripts::world::{SimulatedRound, World, policy};
 use crate::signed::tests::{id, payload, sign, signed};
-use crate::{Command, Compensation, Operate, Operation, Points, SettingChange};
+use crate::{Command, Compensation, FeatureLevel, Operate, Operation, Points, SettingChange};
 
 fn list(world: &World, (version, threshold): (u64, u32), keys: &[u8], signers: &[u8]) -> Operation {
     let keys: Vec<_> = keys.iter().map(|number| format!(r#"{{"name":"k{number}","key":"{}"}}"#, id(*number))).collect();

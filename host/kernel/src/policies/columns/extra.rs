@@ -7,7 +7,7 @@ use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
 use crate::policies::decide::{Description, presence};
 use crate::round::{Presence, Report, rtt_us};
-use crate::{FeatureLevel, Seat, State};
+use crate::{Rule, Seat, State};
 
 /// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
 /// other column is rejected at admission.
@@ -66,11 +66,11 @@ impl Extra {
         }
     }
 
-    /// The feature level below which no policy may request the column, because some supers could not fill it.
-    pub(crate) const fn level(&self) -> FeatureLevel {
+    /// The rule without which no policy may request the column, because some supers could not fill it.
+    pub(crate) const fn rule(&self) -> Rule {
         match self {
-            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => FeatureLevel::EIGHT,
-            Self::Observed(_) | Self::Listed => FeatureLevel(0),
+            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => Rule::MemberColumns,
+            Self::Observed(_) | Self::Listed => Rule::Original,
         }
     }
 

@@ -30,8 +30,8 @@ use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
 use crate::{
-    ChangeSubject, ClusterEvent, Effects, FeatureLevel, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
-    RowWrite, SettingChange, State,
+    ChangeSubject, ClusterEvent, Effects, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, Rule,
+    SettingChange, State,
 };
 
 /// One step; see [`Operation::Recover`](crate::Operation::Recover).
@@ -187,7 +187,7 @@ impl State {
         let is_applied = self.apply_step(step, decision, fx);
         // From feature level 7 on, the last steps list all that is not applied.
         if let Some(difference) = step.difference(self.meta.stamp_ms)
-            && (is_applied || !self.has_level(FeatureLevel::SEVEN))
+            && (is_applied || !self.has(Rule::WholeRestoreReport))
         {
             self.report_differences(Vec::from([Difference { is_applied, ..difference }]), fx);
         }
@@ -273,7 +273,7 @@ impl State {
         let (node, settled) = (join.node, self.meta.settled);
         // The later state may have had a larger table, and the points of its members need their rows.
         let is_full =
-            !self.has_level(FeatureLevel::EIGHT) && self.members.len() as u64 >= self.meta.settings.known_members();
+            !self.has(Rule::RestoreBranches) && self.members.len() as u64 >= self.meta.settings.known_members();
         if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
             return false;
         }

@@ -8,7 +8,7 @@ use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::checks::instructions::Instructions;
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, FeatureLevel, Rejection, Removed, Reply, RoundId, Stage};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Rule, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
@@ -122,23 +122,23 @@ impl PolicyManager {
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         // A super of an earlier release could not decode a command that names a newer slot.
-        self.require_level(&format!("the slot {slot}"), slot.level())?;
+        self.require(&format!("the slot {slot}"), slot.rule())?;
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
-        self.require_level("the policy", admitted.description.level())?;
+        self.require("the policy", admitted.description.rule())?;
         if slot == Slot::Check
             && let Some(request) = sample_request(admitted.policy.clone(), config).await
         {
             // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
             if request.needs_secret() {
-                self.require_level("a check with a secret", FeatureLevel::EIGHT)?;
+                self.require("a check with a secret", Rule::CheckSecrets)?;
             }
             // Such a super would also pass a service without making the second request.
             if Instructions::of(&request).is_ok_and(|instructions| instructions.second_path.is_some()) {
-                self.require_level("a check with two requests", FeatureLevel::EIGHT)?;
+                self.require("a check with two requests", Rule::SecondCheckRequest)?;
             }
         }
         let policy = admitted.digest;
@@ -174,11 +174,11 @@ impl PolicyManager {
     }
 
     /// Refuses to stage something that a super of the group may not know.
-    fn require_level(&self, subject: &str, level: FeatureLevel) -> Result<(), PolicyError> {
-        if self.inner.group.read(|state| state.has_level(level)) {
+    fn require(&self, subject: &str, rule: Rule) -> Result<(), PolicyError> {
+        if self.inner.group.read(|state| state.has(rule)) {
             return Ok(());
         }
-        let what = format!("{subject}: it needs feature level {level}; upgrade all supers first");
+        let what = format!("{subject}: it needs feature level {}; upgrade all supers first", rule.level());
         Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
     }
 

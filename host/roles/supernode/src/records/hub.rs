@@ -17,7 +17,7 @@ use kernel::policies::decide::Slot;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
-use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection};
+use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Rule};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use stream::{SentState, ValidatorStream};
@@ -208,8 +208,9 @@ impl Hub {
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
             FromValidator::PolicyReadiness { policy, error } => {
                 // An older release does not know the policy's interface, and blames the component.
-                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.level()));
-                let is_too_old = self.attached().get(&node).is_some_and(|stream| Some(stream.level) < needed);
+                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.rule()));
+                let is_too_old =
+                    self.attached().get(&node).is_some_and(|stream| needed.is_some_and(|rule| !stream.level.has(rule)));
                 let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
                 let readiness = PolicyReadiness { validator: node, policy, error };
                 if let Ok(Err(reject)) = group.propose(Command::PolicyReadiness(readiness)).await {
@@ -358,7 +359,7 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 
 /// The advice for an operator whose cluster has a stuck batch.
 pub(crate) fn stuck_hint(level: FeatureLevel, batch: u64) -> String {
-    let batches = if level >= FeatureLevel::EIGHT { "--all".into() } else { batch.to_string() };
+    let batches = if level.has(Rule::RetryAllBatches) { "--all".into() } else { batch.to_string() };
     format!(
         "`pingward validators list` shows why. Correct that, and upgrade any super or validator of an earlier release. \
          If records still wait, run `pingward record retry {batches}`"

@@ -2,7 +2,7 @@
 
 use kernel::checks::service::Service;
 use kernel::policies::decide::Slot;
-use kernel::{Command, Join, NodeId};
+use kernel::{Command, Join, NodeId, Rule};
 
 use super::main_loop::{Supernode, TaskResult};
 
@@ -29,7 +29,7 @@ impl Supernode {
         }
         let now_ms = self.group.now_ms();
         let joins: Vec<Command> = self.group.read(|state| {
-            if !state.has_level(Slot::Check.level()) {
+            if !state.has(Rule::Checks) {
                 return Vec::new();
             }
             // A follower with two supers gets its service from either of them.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kernel::round::OpenRound;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
-use kernel::{FeatureLevel, NodeId, RoundId, Term};
+use kernel::{NodeId, RoundId, Rule, Term};
 
 use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;
@@ -132,7 +132,7 @@ impl Supernode {
         let mut doubts = doubts.unwrap_or_default();
         open_walk.walk.doubts().iter().for_each(|(path, state)| doubts.add(path, state));
         // The alert promises an excuse that earlier levels do not give.
-        if self.level >= FeatureLevel::EIGHT {
+        if self.level.has(Rule::LinkDoubts) {
             self.link_watch.note_round(&doubts);
         }
         partial.checks = checks;

@@ -3,7 +3,7 @@
 //! They share the table and the lifetime of [past members](super::past_member), with three rows for each.
 
 use kernel::members::owner::past::PastOwner;
-use kernel::{Command, FeatureLevel, LogIndex, Meta, NodeId};
+use kernel::{Command, FeatureLevel, LogIndex, Meta, NodeId, Rule};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
@@ -31,8 +31,13 @@ pub(crate) fn write(transaction: &WriteTransaction, row: &PastOwner) -> Result<u
     keys(row).iter().map(|key| put_named(transaction, PAST_MEMBERS, key, &value)).sum()
 }
 
-/// Stores the time if the entries end feature level 5, which had owners but no such rows. Call it before `metas`, the last
-/// one first, replace the stored row.
+/// Whether owners can change at this level without leaving such a row.
+const fn forgets_owners(level: FeatureLevel) -> bool {
+    level.has(Rule::OwnerKeys) && !level.has(Rule::PastOwners)
+}
+
+/// Stores the time if the entries end a level that [forgets owners](forgets_owners). Call it before `metas`, the last one
+/// first, replace the stored row.
 pub(crate) fn write_start_if_among<'a>(
     transaction: &WriteTransaction,
     entries: &[(LogIndex, &Command)],
@@ -44,7 +49,7 @@ pub(crate) fn write_start_if_among<'a>(
     let stored = meta::stored(transaction)?.map(|meta| (meta.level, meta.stamp_ms));
     let steps: Vec<_> = metas.map(|meta| (meta.level, meta.stamp_ms)).chain(stored).collect();
     for ((after, time_ms), (before, _)) in steps.iter().zip(steps.iter().skip(1)) {
-        if *before == FeatureLevel::FIVE && after > before {
+        if forgets_owners(*before) && after.has(Rule::PastOwners) {
             put_named(transaction, PAST_MEMBERS, KNOWN_SINCE, &encode(TABLE, time_ms)?)?;
         }
     }
@@ -90,7 +95,7 @@ impl Store {
     /// The time before which owners may have changed without a record, ms since 1970; 0 if there is no such time.
     pub fn owners_known_since(&self) -> Result<u64, StoreError> {
         let reader = self.reader()?;
-        if meta::read(&reader)?.is_some_and(|meta| meta.level == FeatureLevel::FIVE) {
+        if meta::read(&reader)?.is_some_and(|meta| forgets_owners(meta.level)) {
             return Ok(u64::MAX);
         }
         let table = reader.open_table(PAST_MEMBERS).map_err(disk_error)?;

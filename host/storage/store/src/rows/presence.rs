@@ -11,7 +11,7 @@ use std::ops::{Range, RangeInclusive};
 
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
-use kernel::{FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite};
+use kernel::{MemberNumber, RoundId, RoundRecord, RowWrite, Rule};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
@@ -216,7 +216,7 @@ fn counted_rounds(writes: &[RowWrite]) -> Vec<&RoundRecord> {
     for write in writes {
         level = level_of(write).unwrap_or(level);
         if let RowWrite::Round(record) = write
-            && level >= FeatureLevel::SIX
+            && level.has(Rule::DailyPresence)
         {
             records.push(&**record);
         }
@@ -328,8 +328,8 @@ fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::Meta;
     use kernel::round::GuardResult;
+    use kernel::{FeatureLevel, Meta};
 
     use super::*;
     use crate::rows::{hex, round};

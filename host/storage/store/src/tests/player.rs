@@ -83,7 +83,7 @@ impl Player {
     pub(crate) fn step(&mut self) -> Step {
         let command = if !self.state.is_created() {
             self.create_cluster()
-        } else if !self.state.has_level(self.level) {
+        } else if self.state.meta.level < self.level {
             testing::raise_level(self.level, 0)
         } else if self.draw.below(4) == 0 {
             self.record_command()

@@ -1,5 +1,4 @@
 use super::*;
-use crate::Operation;
 use crate::checks::pool::PASS_ROUNDS;
 use crate::checks::service::Service;
 use crate::checks::target::Targets;
@@ -8,6 +7,7 @@ use crate::checks::walk::CheckWalk;
 use crate::round::PartialReport;
 use crate::round::blame::ExcuseKind;
 use crate::scripts::world::{World, node};
+use crate::{FeatureLevel, Operation};
 
 /// The report of a walk with a letter per member: it `p`asses, is `d`ead, or is checked during a `c`ut of the super.
 fn walked(world: &World, letters: &str) -> PartialReport {

@@ -11,7 +11,7 @@ use crate::points::payout::tests::{close, with_address};
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::signed::tests::id;
 use crate::supers::restore::plan::SurvivingFiles;
-use crate::{Command, Digest, Genesis, Operation, Restore, Standing, StartTerm, Super, Term};
+use crate::{Command, Digest, FeatureLevel, Genesis, Operation, Restore, Standing, StartTerm, Super, Term};
 
 const OWNER: u8 = 50;
 

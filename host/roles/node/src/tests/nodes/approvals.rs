@@ -33,7 +33,7 @@ async fn wait_for_rounds(node: &Node, rounds: u64) {
 async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let lab = Lab::new();
     let super_1 = lab.start().await;
-    until(&super_1, "the level", |state| state.has_level(FeatureLevel::NEWEST).then_some(())).await;
+    until(&super_1, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
     let [ada, bob] = [8, 9].map(follower_key);
     let keys = json!([{ "name": "ada", "key": ada.id().to_string() }, { "name": "bob", "key": bob.id().to_string() }]);
     let list = json!({ "version": 1, "threshold": 2, "keys": keys });

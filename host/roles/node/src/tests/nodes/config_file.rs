@@ -90,7 +90,7 @@ struct Table {
 impl Table {
     async fn new(size: usize) -> Self {
         let (cluster, mut validators) = start_cluster(size, 1).await;
-        until(cluster.supers()[0], "the level", |state| state.has_level(FeatureLevel::NEWEST).then_some(())).await;
+        until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
         let policies = Slot::ALL.into_iter().map(|slot| (slot, source(slot, 0))).collect();
         Self { cluster, validator: validators.remove(0), size, policies, edits: 0, builds: 0, approver: None }
     }

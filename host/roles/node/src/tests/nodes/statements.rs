@@ -27,7 +27,7 @@ async fn operate(cluster: &TestCluster, operation: Operation) {
 pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
     let cluster = TestCluster::of(supers, 500).await;
     let followers = cluster.followers(1).await;
-    until(cluster.supers()[0], "the level", |state| state.has_level(FeatureLevel::NEWEST).then_some(())).await;
+    until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
     let change = SettingChange { key: "statements.rounds".into(), value: "1".into() };
     operate(&cluster, Operation::ChangeSettings(vec![change])).await;
     all_earn(cluster.supers()[0], &followers, 0).await;
@@ -245,7 +245,7 @@ async fn statements_and_audits_cover_a_payout() {
     let (cluster, mut nodes) = start_cluster(1).await;
     let (leader, key) = (cluster.supers()[0], follower_key(0));
     nodes.push(start_validator(&cluster, 1, 0).await);
-    until(leader, "the level", |state| state.has_level(FeatureLevel::NEWEST).then_some(())).await;
+    until(leader, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
     let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
     group(leader).propose(request).await.unwrap().unwrap();
     operate(&cluster, Operation::ClosePayout { name: "march".into(), minimum: 0 }).await;

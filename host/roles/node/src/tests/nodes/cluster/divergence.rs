@@ -17,7 +17,7 @@ const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000
 /// Three supers that compare their states.
 async fn three_supers() -> TestCluster {
     let cluster = TestCluster::of(3, 500).await;
-    until(&cluster.leader().await, |state| state.has_level(FeatureLevel::NEWEST)).await;
+    until(&cluster.leader().await, |state| state.meta.level == FeatureLevel::NEWEST).await;
     cluster.rounds(2).await;
     cluster
 }

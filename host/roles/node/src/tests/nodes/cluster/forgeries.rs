@@ -12,7 +12,7 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     let (cluster, mut nodes) = start_cluster(3).await;
     nodes.push(start_validator(&cluster, 1, 0).await);
     let (leads, leader) = cluster.leading().await;
-    until(&leader, |state| state.has_level(FeatureLevel::NEWEST)).await;
+    until(&leader, |state| state.meta.level == FeatureLevel::NEWEST).await;
     let (owner, planted, honest) = (follower_key(0), &cluster.supers[(leads + 1) % 3], &cluster.supers[leads]);
     let (thief, planted_group) = (planted.key.id(), group(planted.node()));
     let claim = signed(&leader, CLAIM_TYPE, json!({ "sequence": 1, "amount": 5 }), &[&owner]);

@@ -1,0 +1,362 @@
+//! The table of all rules that depend on the feature level.
+//!
+//! A change in what `apply` does, or in what is stored, needs a new row at the end. Its level must be one that no release
+//! has. The last row sets [`FeatureLevel::NEWEST`], and with it the format of the stored state.
+
+use super::FeatureLevel;
+
+macro_rules! rules {
+    ($(#[$doc:meta] $name:ident = $level:literal,)*) => {
+        /// A behaviour that applies from some feature level on. Rules are ordered by level, so a cluster that has the
+        /// greater of two rules has both.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Rule {
+            $(#[$doc] $name,)*
+        }
+
+        impl Rule {
+            const ALL: &[Self] = &[$(Self::$name,)*];
+            pub(super) const NEWEST: Self = *Self::ALL.last().unwrap();
+
+            /// The first level at which the rule applies.
+            pub const fn level(self) -> FeatureLevel {
+                match self {
+                    $(Self::$name => FeatureLevel($level),)*
+                }
+            }
+        }
+    };
+}
+
+rules! {
+    // Release 0.1.0
+    /// Everything that the first release can do.
+    Original = 0,
+
+    // Release 0.2.0
+    /// Strikes belong to the ban policy that counted them, and are saved with its memory.
+    StrikesPerPolicy = 1,
+    /// The end of a ban clears strikes and memory.
+    FreshStartAfterBan = 1,
+    /// A ban that a guardrail postpones stays pending, even if the policy cleared its memory.
+    PendingBans = 1,
+    /// A policy stays active if it fails only because an operator lowered a limit, except for that of time.
+    LoweredLimits = 1,
+    /// A slot stores whether its policy has missed the deadline under several leaders.
+    DeadlineLeaders = 1,
+    /// The state has the points and the fuel that the policies last needed.
+    PolicyUsage = 1,
+    /// A narrower `cluster.accept_versions` takes effect after the notice period.
+    VersionNotice = 1,
+    /// A config file changes settings only in a group of one super, which also read the last file.
+    ConfigFileOwner = 1,
+    /// Each amount, and the total of all points ever issued, stay within 2^53 − 1.
+    PointsLimit = 1,
+    /// A repeated claim or transfer needs the same amount and receiver, instead of the same bytes.
+    RepeatsByContent = 1,
+    /// A compensation with a key is paid once.
+    CompensationKeys = 1,
+    /// Each settlement stores a digest of the holdings, so that supers can compare their states.
+    HoldingsDigest = 1,
+    /// A restore records the earlier incarnations of the cluster, and empties the queue.
+    RestoreHistory = 1,
+    /// The change log says why a super was removed.
+    SuperRemovalReason = 1,
+
+    // Release 0.3.0
+    /// The answers to operators' requests with an [`idempotency`](crate::operator::idempotency) key are stored.
+    IdempotencyKeys = 2,
+    /// Operators can [`remove`](crate::members::remove) members that have left.
+    MemberRemoval = 2,
+    /// A member is not forgotten before all its claims have expired, instead of only the last one.
+    LatestClaimExpiry = 2,
+    /// The change log has singular nouns for a compensation of one line or one point.
+    SingularNouns = 2,
+    /// Every leader merges unconfirmed silence, so an audit refuses the merge of the first release.
+    UnconfirmedSilence = 2,
+
+    // Release 0.4.0
+    /// History keeps the members and policies that the state deletes.
+    DeletedRowsInHistory = 3,
+    /// Each ban is stored with its [`grounds`](crate::settlement::grounds).
+    BanGrounds = 3,
+    /// The log stores each [`statement`](crate::points::statement) that a quorum of the validators has signed.
+    Statements = 3,
+    /// Settlements count each member's uptime and failures. See [`reliability`](crate::members::reliability).
+    Reliability = 3,
+    /// An [`owner`](crate::members::owner) can declare maintenance, retire a member and object to a ban.
+    OwnerRequests = 3,
+
+    // Release 0.5.0
+    /// Supers and validators join with [`permits`](crate::supers::permits).
+    Permits = 4,
+    /// The values of members that change in each round are stored as columns.
+    HotColumns = 4,
+    /// Changed profiles are stored in a journal.
+    ProfileJournal = 4,
+
+    // Release 0.6.0
+    /// Members declare services, and a policy in a fourth slot [`checks`](crate::checks) them.
+    Checks = 5,
+    /// The record of a round has its [`exceptions`](crate::settlement::exceptions).
+    RoundExceptions = 5,
+    /// The record of a round counts the banned members.
+    BannedCount = 5,
+    /// An answer can end a suspension in a suspect round.
+    RecoveryInSuspectRounds = 5,
+    /// A goodbye spares the strike even if the member returns before the settlement.
+    GoodbyeOutlastsReturn = 5,
+    /// A round that a goodbye excuses is not paid.
+    UnpaidGoodbye = 5,
+    /// A retired member loses no uptime.
+    RetiredIsNotDown = 5,
+    /// Members with points can be removed. Their wallets get the points, and a retired key stays refused.
+    RemovalToWallet = 5,
+    /// A member leaves the queue after an absence of `guardrails.forget_days`, even without a ban.
+    AbandonedMembersLeave = 5,
+    /// Signed requests have [`receipts`](crate::points::receipts) and idempotency keys.
+    Receipts = 5,
+    /// The sequence of a signed request has a limit.
+    SequenceLimit = 5,
+    /// Claims, transfers, owners' requests and records with a fee must be [`signed`](crate::signed).
+    AuthorSignatures = 5,
+    /// An objection contests one decision, and a member can object to a later one meanwhile.
+    NumberedObjections = 5,
+    /// No rollback returns to a policy that was rolled back, or cancels an automatic one.
+    FinalRollbacks = 5,
+    /// Repeating an activation, a change of settings or class, or the acceptance of moves has no effect.
+    IdempotentOperations = 5,
+    /// Each slot counts the faults of its policy in a row.
+    FaultSeries = 5,
+    /// The change log tells a rollback from an activation.
+    PolicyChangeKinds = 5,
+    /// The change log has the length of a round at the time of a change.
+    LoggedInterval = 5,
+    /// A jump of the [`time`](crate::time) is stored, delays deletions, protects maintenance, and can be undone.
+    TimeCorrections = 5,
+    /// Texts of operators and owners must be [`plain`](crate::base::plain), and their limits count characters.
+    PlainTexts = 5,
+    /// A network can be closed, and keys can be expelled. See [`admission`](crate::members::admission).
+    Admission = 5,
+    /// An open network limits the members of each /48.
+    SiteLimit = 5,
+    /// Operators can have [`names`](crate::operator::names) and roles, and changes have an author.
+    NamedOperators = 5,
+    /// A member can have an owner [`key`](crate::members::owner::key), and can get a new key of its own.
+    OwnerKeys = 5,
+    /// Policies can need [`approval`](crate::policies::approval).
+    PolicyApprovals = 5,
+    /// Members can have a payout address, and operators close each [`payout`](crate::points::payout).
+    Payouts = 5,
+    /// Supers report coarser times.
+    CoarseTimes = 5,
+    /// History stores settlements, rounds and sums as columns.
+    HistoryColumns = 5,
+    /// History splits large rows into pieces.
+    RowPieces = 5,
+    /// History has subtotals of earnings, and the periods for which they may be incomplete.
+    EarningsHistory = 5,
+
+    // Release 0.7.0
+    /// A failed check is excused if other services show its cause too.
+    CommonCauses = 6,
+    /// The [`pool`](crate::checks::pool) has its own rule, and each member in it has a stored place.
+    PoolPlaces = 6,
+    /// Reports name the addresses that checks tried.
+    TriedAddresses = 6,
+    /// While the cluster's time is in doubt, a reply can pass by the time of a super's clock.
+    CheckClockOffsets = 6,
+    /// Failures of DNS, TLS, certificates and headers have more exact reasons.
+    DetailedCheckReasons = 6,
+    /// Other [`changes`](crate::policies::approval::changes) than policies can need approvals.
+    ChangeApprovals = 6,
+    /// An admin can remove the approvers over the admin socket.
+    ApproverReset = 6,
+    /// While there are approvers, a token cannot admit a super.
+    NoSuperByToken = 6,
+    /// A token ends with the token that created it.
+    TokensEndWithCreator = 6,
+    /// The key of a removed member keeps its owner.
+    RemovedKeyKeepsOwner = 6,
+    /// History has the [`past`](crate::members::owner::past) owners of members.
+    PastOwners = 6,
+    /// An expelled member can be admitted again for a payout, even if it is retired.
+    ReadmissionForPayout = 6,
+    /// A payout can have a price and a cut-off.
+    PayoutTerms = 6,
+    /// A close can be bound to its preview by a digest.
+    PayoutDigest = 6,
+    /// Rows of a payout can be returned.
+    PayoutReturns = 6,
+    /// The minimum of a payout applies per address, instead of per member.
+    MinimumPerAddress = 6,
+    /// Points wait for a payout after their member has left, even without an address.
+    PointsAwaitPayout = 6,
+    /// Payout addresses can be hidden, and limited to those of Ethereum.
+    PayoutAddressSettings = 6,
+    /// A member's claims are counted apart from its payouts.
+    ClaimTotals = 6,
+    /// The record of a round counts the members that have [`left`](crate::RoundRecord::left).
+    LeftCount = 6,
+    /// History sums up presence by day.
+    DailyPresence = 6,
+    /// A [`restore`](crate::supers::restore) repeats later decisions, and stops payouts until it is confirmed.
+    RestoreRecovery = 6,
+    /// A member that was not seen since an outage of the supers leaves the queue without a strike.
+    LeaveAfterOutage = 6,
+    /// Reports name the members that a super rejected.
+    RejectedInReports = 6,
+
+    // Release 0.8.0
+    /// Members and the records of rounds have the [`facts`](crate::round::facts) of each round.
+    RoundFacts = 7,
+    /// One function decides [`blame`](crate::round::blame), and reports have its excuses. The guard ignores checks.
+    Blame = 7,
+    /// Only a super that expects members can confirm a silence.
+    ConfirmationNeedsMembers = 7,
+    /// A failed check counts although another super has no result.
+    FailureOutweighsUnknown = 7,
+    /// A failure without a [`common_cause`](crate::checks::common_cause) is the member's own, and is damped.
+    OwnFailures = 7,
+    /// Single places in the pool become old, instead of the whole pool.
+    OldPoolPlaces = 7,
+    /// The state has the address at which a name passed.
+    ResolvedAddresses = 7,
+    /// An endpoint can have a scheme.
+    EndpointSchemes = 7,
+    /// Approved endpoints can share an address if their paths differ.
+    SharedAddresses = 7,
+    /// A member that a restore or an outage removed from the queue loses uptime after a grace period.
+    LimitedReconnectGrace = 7,
+    /// Members can come from a [`list`](crate::members::list), and their owners can claim them.
+    Lists = 7,
+    /// Members can have [`labels`](crate::members::labels).
+    Labels = 7,
+    /// The state has the texts of the first page.
+    PageTexts = 7,
+    /// A request for approvals stores its change or its payout's rows, and a close pays those rows.
+    RequestAttachments = 7,
+    /// With a cut-off, the digest of a preview is that of its rows.
+    PayoutRowsDigest = 7,
+    /// A payout stores how many payouts were closed before its return.
+    ReturnOrder = 7,
+    /// A slot stores the latest faults of each policy.
+    PolicyFailures = 7,
+    /// The report of a restore is whole, and stays after its confirmation.
+    WholeRestoreReport = 7,
+
+    // Release 0.9.0
+    /// Policies can request the members' labels, owners, response times and time away.
+    MemberColumns = 8,
+    /// Settlements count each member's time [`away`](crate::members::away).
+    TimeAway = 8,
+    /// A member's tag covers its labels.
+    LabelsInTag = 8,
+    /// A policy's [`ban`](crate::settlement::ban) of a listed member has its length, and ends with a fresh start.
+    ListedBanLength = 8,
+    /// The state names the reward policy that last asked for points.
+    PayingPolicy = 8,
+    /// A batch has facts about its authors, and the state counts each author's records of the day.
+    AuthorFacts = 8,
+    /// The leader renews the [`attempts`](crate::records::attempts) that a validator has lost.
+    AttemptRenewal = 8,
+    /// One operation retries all batches.
+    RetryAllBatches = 8,
+    /// Each super reports its config file, and the state decides which edits apply.
+    ConfigFileReports = 8,
+    /// `apply` tests whether a config file may add a validator.
+    FileValidatorCheck = 8,
+    /// Default periods have fewer rounds if rounds are long.
+    FittedPeriods = 8,
+    /// A check's request can have a placeholder for the supers' secret.
+    CheckSecrets = 8,
+    /// A check can make two requests.
+    SecondCheckRequest = 8,
+    /// A [`spot`](crate::checks::spot) check changes the pool between rounds.
+    SpotChecks = 8,
+    /// Reports say what the names did over IPv6.
+    Ipv6Results = 8,
+    /// The wrong protocol or certificate at another address of a name counts against its place in the pool.
+    WrongAtOtherAddress = 8,
+    /// A name without an address has a reason of its own.
+    NoAddressReason = 8,
+    /// An approved endpoint keeps the spelling of its URL.
+    EndpointSpelling = 8,
+    /// A common cause compares a failed value with those of other services, instead of with the usual value.
+    ValuesAgainstPeers = 8,
+    /// A doubt about a super's [`link`](crate::round::link) excuses pings and checks.
+    LinkDoubts = 8,
+    /// In a suspect round, a silent check beside a missed ping does not count against a place in the pool.
+    CutOffKeepsPlace = 8,
+    /// An answer clears strikes in a suspect round too.
+    AnswerClearsStrikes = 8,
+    /// Members have [`outages`](crate::members::outages), and one that is surely down stays so in a suspect round.
+    Outages = 8,
+    /// A member has the time at which its last restriction began or ended.
+    RestrictionTimes = 8,
+    /// A listed member loses no uptime before it is queued.
+    UptimeOnceQueued = 8,
+    /// A weight can be 0.
+    ZeroWeight = 8,
+    /// A claimed member can change its path.
+    ClaimCoversServer = 8,
+    /// A [sync](crate::members::list::apply) and the return of a payout are one command each.
+    AtomicPlans = 8,
+    /// The first page can link to the project's site.
+    PageLink = 8,
+    /// The state has the time of the last [`backup`](crate::supers::backup).
+    BackupTime = 8,
+    /// A restore merges the balances of all members. See [`branches`](crate::supers::restore::branches).
+    RestoreBranches = 8,
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    /// The rules of each released level, from 0 on. Stored history replays only while they stay there.
+    const RELEASED: &[&str] = &[
+        "Original",
+        "StrikesPerPolicy FreshStartAfterBan PendingBans LoweredLimits DeadlineLeaders PolicyUsage VersionNotice
+         ConfigFileOwner PointsLimit RepeatsByContent CompensationKeys HoldingsDigest RestoreHistory
+         SuperRemovalReason",
+        "IdempotencyKeys MemberRemoval LatestClaimExpiry SingularNouns UnconfirmedSilence",
+        "DeletedRowsInHistory BanGrounds Statements Reliability OwnerRequests",
+        "Permits HotColumns ProfileJournal",
+        "Checks RoundExceptions BannedCount RecoveryInSuspectRounds GoodbyeOutlastsReturn UnpaidGoodbye
+         RetiredIsNotDown RemovalToWallet AbandonedMembersLeave Receipts SequenceLimit AuthorSignatures
+         NumberedObjections FinalRollbacks IdempotentOperations FaultSeries PolicyChangeKinds LoggedInterval
+         TimeCorrections PlainTexts Admission SiteLimit NamedOperators OwnerKeys PolicyApprovals Payouts
+         CoarseTimes HistoryColumns RowPieces EarningsHistory",
+        "CommonCauses PoolPlaces TriedAddresses CheckClockOffsets DetailedCheckReasons ChangeApprovals
+         ApproverReset NoSuperByToken TokensEndWithCreator RemovedKeyKeepsOwner PastOwners ReadmissionForPayout
+         PayoutTerms PayoutDigest PayoutReturns MinimumPerAddress PointsAwaitPayout PayoutAddressSettings
+         ClaimTotals LeftCount DailyPresence RestoreRecovery LeaveAfterOutage RejectedInReports",
+        "RoundFacts Blame ConfirmationNeedsMembers FailureOutweighsUnknown OwnFailures OldPoolPlaces
+         ResolvedAddresses EndpointSchemes SharedAddresses LimitedReconnectGrace Lists Labels PageTexts
+         RequestAttachments PayoutRowsDigest ReturnOrder PolicyFailures WholeRestoreReport",
+    ];
+
+    #[test]
+    fn a_released_level_neither_gains_nor_loses_a_rule() {
+        for (level, released) in (0..).map(FeatureLevel).zip(RELEASED) {
+            let rules = Rule::ALL.iter().filter(|rule| rule.level() == level);
+            let names: Vec<_> = rules.map(|rule| format!("{rule:?}")).collect();
+            assert_eq!(names, released.split_whitespace().collect::<Vec<_>>(), "level {level}");
+        }
+        assert!(FeatureLevel::NEWEST.0 as usize <= RELEASED.len(), "only one level can be open: extend `RELEASED`");
+    }
+
+    #[test]
+    fn the_rules_are_ordered_by_level() {
+        assert!(Rule::ALL.is_sorted_by_key(|rule| rule.level()));
+    }
+
+    #[test]
+    fn a_rule_applies_from_its_level_on() {
+        assert_eq!([4, 5, 6].map(|level| FeatureLevel(level).has(Rule::Checks)), [false, true, true]);
+    }
+}
