@@ -1,0 +1,224 @@
+//! What the state stores about a member's service, and how hellos and operators change it.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+
+use minicbor::{Decode, Encode};
+
+use super::{Endpoint, Host, Service};
+use crate::checks::damping::Damping;
+use crate::checks::failure::Failure;
+use crate::checks::pool::PoolPlace;
+use crate::checks::spot::SpotCheck;
+use crate::members::{Member, Profile, QueueState};
+use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, Ip, NodeId, Rejection, Reply, RoundId, Rule, State, legacy};
+
+/// The stored data of a member's service.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
+pub struct ServiceData {
+    /// From the member's last hello.
+    #[n(0)]
+    pub declared: Option<Service>,
+    /// From an operator. It replaces the declared service.
+    #[n(1)]
+    pub approved: Option<Endpoint>,
+    /// The last settled round when the endpoint last changed.
+    #[n(2)]
+    pub since: RoundId,
+    /// Its failed checks since it last passed.
+    #[n(9)]
+    pub failure: Option<Failure>,
+    /// Number of failures that [patience](crate::checks::failure::PATIENCE_ROUNDS) has excused since it last passed steadily.
+    #[n(4)]
+    pub patience_used: u8,
+    /// Its place in the pool.
+    #[n(6)]
+    pub place: Option<PoolPlace>,
+    /// While it has no place: the one at which this endpoint passed last.
+    #[n(10)]
+    pub withdrawn: Option<PoolPlace>,
+    #[n(11)]
+    pub damping: Option<Damping>,
+    /// If the endpoint has a name: an address at which it passed its last check. Load balancers get this instead of the name.
+    #[n(12)]
+    pub resolved: Option<Ip>,
+    /// Likewise, an address of IPv6. `None` below feature level 8.
+    #[n(13)]
+    pub resolved_ipv6: Option<Ip>,
+    /// Its last check outside of the rounds, until they take over.
+    #[n(14)]
+    pub spot: Option<SpotCheck>,
+    // The remaining fields are `None` from feature level 7 on.
+    #[n(3)]
+    pub(crate) has_passed: Option<bool>,
+    #[n(5)]
+    pub(crate) legacy_failure: Option<legacy::common_cause::Failure>,
+    #[n(7)]
+    pub(crate) relapses: Option<legacy::pool::Relapses>,
+    #[n(8)]
+    pub(crate) former_place: Option<(Ip, RoundId)>,
+}
+
+impl ServiceData {
+    /// The same service, as if it had never been checked.
+    pub(in crate::checks) fn without_results(&self) -> Self {
+        Self { declared: self.declared.clone(), approved: self.approved.clone(), since: self.since, ..Self::default() }
+    }
+
+    /// Whether it passed its last check that had a result; `None` before the first.
+    pub(crate) fn last_result(&self) -> Option<bool> {
+        if self.has_passed.is_some() {
+            return self.has_passed;
+        }
+        if self.failure.is_some() {
+            return Some(false);
+        }
+        self.last_place().map(|_| true)
+    }
+
+    /// Its place in the pool, or else the one that it has lost.
+    pub(crate) fn last_place(&self) -> Option<PoolPlace> {
+        self.place.or(self.withdrawn)
+    }
+}
+
+impl Profile {
+    /// The endpoint that the pool publishes: the approved one, or the declared service at its address.
+    pub fn endpoint(&self) -> Option<Endpoint> {
+        let data = self.service.as_deref()?;
+        let declared = || Some(Endpoint { host: Host::Ip(self.service_ip()), service: data.declared.clone()? });
+        data.approved.clone().or_else(declared)
+    }
+
+    /// The address of the declared service: that at which it is in the pool, or else that of the last hello.
+    pub(crate) fn service_ip(&self) -> Ip {
+        self.place().and_then(|place| place.ip).unwrap_or(self.ip)
+    }
+
+    /// Whether its endpoint has this address, and not another one or a name.
+    pub fn is_endpoint_at(&self, ip: Ip) -> bool {
+        self.endpoint().is_some_and(|endpoint| endpoint.host == Host::Ip(ip))
+    }
+
+    pub(crate) fn place(&self) -> Option<PoolPlace> {
+        self.service.as_deref()?.place
+    }
+
+    /// The service of its last hello.
+    pub fn declared_service(&self) -> Option<&Service> {
+        self.service.as_deref()?.declared.as_ref()
+    }
+
+    /// The endpoint that an operator approved.
+    pub fn approved_endpoint(&self) -> Option<&Endpoint> {
+        self.service.as_deref()?.approved.as_ref()
+    }
+
+    /// Applies a change that may move the endpoint. A moved endpoint counts as not checked.
+    pub(crate) fn change_service(&mut self, settled: RoundId, change: impl FnOnce(&mut Ip, &mut ServiceData)) {
+        let before = self.endpoint();
+        let mut data = self.service.take().unwrap_or_default();
+        change(&mut self.ip, &mut data);
+        self.service = Some(data).filter(|data| data.declared.is_some() || data.approved.is_some());
+        let after = self.endpoint();
+        // Another spelling may repair a service, but the first sync after an upgrade must not empty the pool.
+        let is_same_service =
+            after.as_ref().zip(before.as_ref()).is_some_and(|(one, other)| one.is_same_service(other));
+        let keeps_place = is_same_service && self.place().is_some();
+        if after != before
+            && !keeps_place
+            && let Some(data) = &mut self.service
+        {
+            data.since = settled;
+            data.spot = None;
+            data.place = None;
+            if !is_same_service {
+                data.withdrawn = None;
+            }
+            data.resolved = None;
+            data.resolved_ipv6 = None;
+            data.has_passed = None;
+        }
+    }
+
+    /// Changes its place in the pool. That may move the endpoint, to an address that the open rounds do not expect.
+    pub(crate) fn move_place(&mut self, settled: RoundId, change: impl FnOnce(&mut ServiceData)) {
+        let before = self.endpoint();
+        if let Some(data) = &mut self.service {
+            change(data);
+        }
+        if self.endpoint() != before
+            && let Some(data) = &mut self.service
+        {
+            data.since = settled;
+            data.spot = None;
+        }
+    }
+}
+
+impl State {
+    /// Checks that an endpoint is valid, approved for no other member, and not the server of another claimed one.
+    pub(crate) fn check_endpoint(&self, node: &NodeId, endpoint: &Endpoint) -> Result<(), Rejection> {
+        endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
+        // One server can be several members, each with its own path.
+        let conflicts = |own: &Endpoint| {
+            if self.has(Rule::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
+        };
+        let place = endpoint.place();
+        let has_it = |member: &Member| {
+            let Some(own) = member.profile.approved_endpoint() else { return false };
+            conflicts(own) && !member.is_dropped() || member.is_claimed() && own.place() == place
+        };
+        let holder = self.members.iter().find(|(other, member)| *other != node && has_it(member));
+        if let Some((other, _)) = holder {
+            return Err(Rejection::EndpointTaken { node: *other });
+        }
+        Ok(())
+    }
+
+    /// Approves an endpoint for a member, or withdraws the approval.
+    pub(crate) fn approve_endpoint(
+        &mut self,
+        node: &NodeId,
+        endpoint: Option<&Endpoint>,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        if let Some(endpoint) = endpoint {
+            self.check_endpoint(node, endpoint)?;
+        }
+        let settled = self.meta.settled;
+        let no_member = self.no_member(node);
+        let member = self.members.get_mut(node).ok_or(no_member)?;
+        if member.is_listed() {
+            return Err(Rejection::Malformed {
+                what: "the node: its list has its URL; change it there, and sync the list".into(),
+            });
+        }
+        let before = member.profile.approved_endpoint();
+        if before == endpoint {
+            return Ok(Reply::Done);
+        }
+        let text = |endpoint: Option<&Endpoint>| match endpoint {
+            Some(endpoint) if endpoint.service.name.is_empty() => endpoint.to_string(),
+            Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),
+            None => String::new(),
+        };
+        decision.log_change(ChangeSubject::Endpoint(*node), text(before), text(endpoint), fx);
+        member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
+        fx.store_profile(*node, member);
+        Ok(Reply::Done)
+    }
+
+    /// Whether a connected member must join again, because the state lacks the service that it has declared. That is so if
+    /// it connected before the cluster had the feature level for that service.
+    pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
+        let service = service.and_then(|service| service.as_declared_at(self.meta.level));
+        let is_missing = |member: &Member| {
+            matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
+                && member.profile.declared_service() != service.as_ref()
+        };
+        self.has(Rule::Checks) && self.members.get(node).is_some_and(is_missing)
+    }
+}
