@@ -4,238 +4,35 @@
 //! and the command. Settings are in the state, and time is a field that the leader sets.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use minicbor::{Decode, Encode};
-
-use crate::base::limits::BLOCK_MEMBERS;
 use crate::base::shared::Shared;
-use crate::checks::common_cause::UsualTimes;
-use crate::checks::pool::Renewal;
 use crate::machine::attachment::Attachment;
-use crate::members::reliability::{Calendar, PastBlock};
-use crate::members::{Member, NodeTable, network};
-use crate::operator::config_file::ConfigFiles;
+use crate::members::reliability::PastBlock;
+use crate::members::{Member, NodeTable};
 use crate::operator::idempotency::AnsweredRequest;
-use crate::operator::names::NamedOperator;
-use crate::operator::page::Page;
-use crate::points::compensate::CompensationKeys;
 use crate::points::ledger::Wallet;
 use crate::points::payout::Payout;
-use crate::points::statement::StatementLink;
-use crate::policies::approval::Approvers;
-use crate::policies::approval::changes::ChangeRequest;
-use crate::policies::decide::{Slot, Tariff};
+use crate::policies::decide::Slot;
 use crate::policies::{PolicyRow, SlotState};
-use crate::records::order::{Batch, BatchContents, Counters, RecordIndex};
+use crate::records::order::{Batch, BatchContents, RecordIndex};
 use crate::records::owner_index::OwnerIndex;
 use crate::records::usage::UsageTable;
 use crate::records::validators::Validators;
 use crate::round::SeatRow;
-use crate::signed::forgery::Forgery;
-use crate::supers::permits::Permit;
-use crate::supers::restore::RestoreHistory;
-use crate::time::TimeCorrections;
 use crate::{
-    ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Ip, LogIndex, MemberNumber, NodeId, Outcome,
-    Points, Rejection, Reply, RoundId, RowWrite, Rule, Seat, Settings, StartTerm, Term, VersionRange, is_name,
+    ClusterEvent, Command, CreateCluster, Digest, Ip, LogIndex, MemberNumber, NodeId, Outcome, Rejection, Reply,
+    RoundId, Rule, Seat, StartTerm, is_name,
 };
 
 mod effects;
+mod load;
+mod meta;
 
 pub use effects::SharedRows;
 pub(crate) use effects::{Effects, Mode};
-
-/// The single row of cluster-wide values.
-#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
-pub struct Meta {
-    /// The log index of the last command that was applied.
-    #[n(0)]
-    pub applied: LogIndex,
-    /// Name and genesis; empty before the cluster is created.
-    #[n(1)]
-    pub cluster: ClusterId,
-    /// The term of the last leader.
-    #[n(2)]
-    pub term: Term,
-    /// The leader of that term; `None` until a new cluster or a restored one has a leader.
-    #[n(3)]
-    pub leader: Option<NodeId>,
-    /// The latest time set by a leader, ms since 1970. Only a rewind decreases it; see [`time`](crate::time).
-    #[n(4)]
-    pub stamp_ms: u64,
-    /// The last settled round; 0 = none.
-    #[n(5)]
-    pub settled: RoundId,
-    /// When the last round was settled, ms since 1970.
-    #[n(6)]
-    pub settled_ms: u64,
-    /// The term in which the last settled round was observed.
-    #[n(7)]
-    pub settled_term: Term,
-    /// SHA-256 of the last settlement; zero before the first.
-    #[n(8)]
-    pub settled_digest: Digest,
-    /// Whether the last settled round was suspect.
-    #[n(9)]
-    pub suspect: bool,
-    /// Number of suspect rounds in a row, up to the last settled round.
-    #[n(10)]
-    pub suspect_rounds: u32,
-    /// The last round that was trusted, or that an operator accepted; 0 = none yet.
-    #[n(11)]
-    pub trusted: RoundId,
-    /// The supers of the group, with their seats.
-    #[n(12)]
-    pub seats: Vec<SeatRow>,
-    /// The active settings.
-    #[n(13)]
-    pub settings: Settings,
-    /// Version of the active settings.
-    #[n(14)]
-    pub settings_version: u64,
-    /// Scheduled settings, with the round from which they apply.
-    #[n(15)]
-    pub settings_next: Option<(RoundId, Settings)>,
-    /// The active penalty and fees.
-    #[n(16)]
-    pub tariff: Tariff,
-    /// Balance of the treasury.
-    #[n(17)]
-    pub treasury: Points,
-    /// All points that were ever issued.
-    #[n(18)]
-    pub issued: Points,
-    /// The number that the next new member gets.
-    #[n(19)]
-    pub next_number: MemberNumber,
-    /// Joins since the last settlement.
-    #[n(20)]
-    pub joins: u32,
-    /// Joins since the last settlement by network group: the index of the group and the number of its joins.
-    #[n(21)]
-    pub group_joins: Vec<(u32, u32)>,
-    /// Settings as last read from the config file before [`Rule::ConfigFileReports`].
-    #[n(22)]
-    pub file_settings: Vec<(String, String)>,
-    /// The reward policy that set the tariff; `None` = the default tariff applies.
-    #[n(23)]
-    pub tariff_policy: Option<Digest>,
-    /// Components that no policy uses yet, complete or not: the latest first, each with the last settled round when a
-    /// piece of it arrived.
-    #[n(24)]
-    #[cbor(default)]
-    pub unused_components: Vec<(Digest, RoundId)>,
-    /// Seats of removed supers, stored while their last followers may still be reconnecting to another super.
-    #[n(25)]
-    #[cbor(default)]
-    pub removed_seats: Vec<SeatRow>,
-    /// Log index of the latest change of the group's membership that the seats reflect.
-    #[n(26)]
-    #[cbor(default)]
-    pub membership_index: LogIndex,
-    /// The last numbers of records and batches, and totals of sealed batches and judged records.
-    #[n(27)]
-    #[cbor(default)]
-    pub records: Counters,
-    /// The feature level that `apply` follows.
-    #[n(28)]
-    pub level: FeatureLevel,
-    /// Keys of paid compensations, so that they are not paid again.
-    #[n(29)]
-    pub compensated: CompensationKeys,
-    /// Set if the cluster was restored from a backup.
-    #[n(30)]
-    pub restored: Option<RestoreHistory>,
-    /// A narrower range of accepted versions, and the round from which it applies.
-    #[n(32)]
-    pub versions_next: Option<(RoundId, VersionRange)>,
-    /// The super whose config file `file_settings` and each slot's `file_policy` come from. `None` = unknown; the next
-    /// file that is read then changes nothing. Not used before [`Rule::ConfigFileOwner`].
-    #[n(33)]
-    pub file_owner: Option<NodeId>,
-    /// `None` until a super reports its config file, as always before [`Rule::ConfigFileReports`].
-    #[n(53)]
-    pub config_files: Option<ConfigFiles>,
-    /// Resources that the policies last needed.
-    #[n(34)]
-    pub policy_usage: Option<PolicyUsage>,
-    /// Digest of points, standings and wallets after the last settlement. See
-    /// [`divergence`](crate::machine::divergence).
-    #[n(35)]
-    pub holdings_digest: Option<Digest>,
-    /// The latest sealed statement. Not used before [`Rule::Statements`].
-    #[n(36)]
-    pub statement: Option<StatementLink>,
-    /// The trusted rounds of the last month; `None` before the first settlement with [`Rule::Reliability`].
-    #[n(37)]
-    pub calendar: Option<Calendar>,
-    /// The permits of join tokens; `None` if there are none, as always before [`Rule::Permits`].
-    #[n(38)]
-    pub permits: Option<Vec<Permit>>,
-    /// `None` until the time is first corrected, as always before [`Rule::TimeCorrections`].
-    #[n(39)]
-    pub time: Option<TimeCorrections>,
-    /// The named operators, in order of name; `None` if there are none.
-    #[n(40)]
-    pub operators: Option<Vec<NamedOperator>>,
-    /// `None` until policies first need approval.
-    #[n(41)]
-    pub approvers: Option<Approvers>,
-    /// The changes that wait for approvals, oldest first; `None` if there are none, as always before [`Rule::ChangeApprovals`].
-    #[n(49)]
-    pub change_requests: Option<Vec<ChangeRequest>>,
-    /// The keys of members that are replaced at the next settlement, each with its successor; `None` if there are none.
-    #[n(42)]
-    pub key_replacements: Option<Vec<(NodeId, NodeId)>>,
-    /// The supers that have proposed forged commands, the latest first; `None` if none has.
-    #[n(43)]
-    pub forgeries: Option<Vec<Forgery>>,
-    /// `None` until a service passes its check, as always before [`Rule::PoolPlaces`].
-    #[n(44)]
-    pub pool_renewal: Option<Renewal>,
-    /// Log index of the last compensation or return of a payout, which ends the previews of payouts. Always `None` before
-    /// [`Rule::PayoutDigest`].
-    #[n(47)]
-    pub last_credit: Option<LogIndex>,
-    /// `None` until a service passes its check, as always before [`Rule::OwnFailures`].
-    #[n(50)]
-    pub usual_times: Option<Vec<UsualTimes>>,
-    /// `None` while the first page has no text, as always before [`Rule::PageTexts`].
-    #[n(51)]
-    pub page: Option<Page>,
-    /// The clock that measures the members' time [`away`](crate::members::away), ms.
-    #[n(52)]
-    pub away_clock_ms: Option<u64>,
-    /// Log index of the last [spot checks](crate::checks::spot), for caches that otherwise change only with a round.
-    #[n(54)]
-    pub spot_checked: Option<LogIndex>,
-    /// When the last [`backup`](crate::supers::backup) was reported, ms since 1970.
-    #[n(60)]
-    pub last_backup_ms: Option<u64>,
-}
-
-/// Resources that the policies last needed. They show whether a lower limit would stop the policies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
-pub struct PolicyUsage {
-    /// Number of members in the last round in which the reward policy asked for points.
-    #[n(0)]
-    pub members: u32,
-    /// Positive points that the reward policy asked for in that round.
-    #[n(1)]
-    pub points: u64,
-    /// Fuel that the reward policy used in that round.
-    #[n(2)]
-    pub reward_fuel: u64,
-    /// Fuel that the ban policy used in the last round in which it answered.
-    #[n(3)]
-    pub ban_fuel: u64,
-    /// The reward policy that last asked for points; `None` below feature level 8.
-    #[n(4)]
-    pub paying_policy: Option<Digest>,
-}
+pub use meta::{Meta, PolicyUsage};
 
 /// A network group: a /24 or /64 from which members come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -369,99 +166,6 @@ impl State {
         }
     }
 
-    /// Loads a stored row. To restore a state, load the latest rows into an empty one, profiles first, and then call
-    /// [`State::finish_loading`]. Rows of history change nothing.
-    pub fn load(&mut self, row: RowWrite) {
-        self.owner_index.update(&row);
-        match row {
-            RowWrite::Meta(meta) => self.meta = *meta,
-            RowWrite::Profile(node, Some(profile)) => {
-                let number = profile.number;
-                self.numbers.insert(number, node);
-                match self.members.get_mut(&node) {
-                    Some(member) => *member.profile = *profile,
-                    None => drop(self.members.insert(node, Member::new(*profile))),
-                }
-            }
-            RowWrite::Profile(node, None) => {
-                if let Some(member) = self.members.remove(&node) {
-                    self.numbers.remove(&member.profile.number);
-                }
-            }
-            RowWrite::Hot(_, rows) => {
-                for (number, hot) in rows {
-                    if let Some(member) = self.numbers.get(&number).and_then(|node| self.members.get_mut(node)) {
-                        member.hot = hot;
-                    }
-                }
-            }
-            RowWrite::Pasts(block, rows) => set(&mut self.pasts, block, rows),
-            RowWrite::Wallet(key, wallet) => set(&mut self.wallets, key, wallet),
-            RowWrite::Slot(slot, row) => self.slot_mut(slot).row = *row,
-            RowWrite::Policy(digest, row) => set(&mut self.policies, digest, row.map(|row| *row)),
-            RowWrite::Component(digest, bytes) => set(&mut self.components, digest, bytes),
-            RowWrite::Upload(digest, upload) => set(&mut self.uploads, digest, upload),
-            RowWrite::Memory { slot, saved, block, bytes } => {
-                let slot = self.slot_mut(slot);
-                let memory = if saved { &mut slot.saved_memory } else { &mut slot.memory };
-                if let Some(bytes) = &bytes {
-                    memory.row_bytes = bytes.len() / BLOCK_MEMBERS as usize;
-                }
-                set(&mut memory.blocks, block, bytes);
-            }
-            RowWrite::Validators(validators) => self.validators = *validators,
-            RowWrite::Batch(number, batch) => set(&mut self.batches, number, batch),
-            RowWrite::Contents(number, contents) => set(&mut self.contents, number, contents),
-            RowWrite::Usage(key, usage) => self.usage.set(key, usage),
-            RowWrite::Answered(index, answered) => set(&mut self.answered_requests, index, answered),
-            RowWrite::Attachment(index, attachment) => set(&mut self.attachments, index, attachment),
-            RowWrite::Payout(payout) => set(&mut self.payouts, payout.number, Some(*payout)),
-            RowWrite::Round(_)
-            | RowWrite::Move(_)
-            | RowWrite::Line(_)
-            | RowWrite::Change(_)
-            | RowWrite::Outage(_)
-            | RowWrite::PastOwner(_)
-            | RowWrite::Ban(_)
-            | RowWrite::PayoutRows(..) => {}
-        }
-    }
-
-    /// Computes the derived parts of a state, after the last [`State::load`].
-    pub fn finish_loading(&mut self) {
-        self.meta.settings.complete();
-        if let Some((_, next)) = &mut self.meta.settings_next {
-            next.complete();
-        }
-        self.record_index = RecordIndex::default();
-        for batch in self.batches.values() {
-            self.record_index.add(batch);
-        }
-        self.network_groups.clear();
-        for member in self.members.values() {
-            let group = self
-                .network_groups
-                .entry(network(&member.profile.ip))
-                .or_insert(NetworkGroup { index: member.profile.network_group, members: 0 });
-            group.members += 1;
-        }
-        self.group_indexes = self.network_groups.values().map(|group| group.index).collect();
-        self.queue =
-            self.members.iter().filter(|(_, m)| m.hot.queue_state.is_queued()).map(|(node, _)| *node).collect();
-        for slot in Slot::ALL {
-            let bytes = |digest: Option<Digest>| {
-                digest.and_then(|d| self.policies.get(&d)).map_or(0, |row| row.description.memory_bytes as usize)
-            };
-            let active = bytes(self.slot(slot).row.active);
-            let state = self.slot_mut(slot);
-            state.memory.row_bytes = active;
-            // Rows of saved memory may also contain strikes, so their size follows from the stored blocks.
-            if state.saved_memory.blocks.is_empty() {
-                state.saved_memory.row_bytes = 0;
-            }
-        }
-    }
-
     /// Whether the cluster has been created.
     pub const fn is_created(&self) -> bool {
         !self.meta.cluster.id.is_empty()
@@ -530,12 +234,4 @@ impl State {
         fx.events.push(ClusterEvent::Leader { term: start.term, leader: start.leader });
         Ok(Reply::Done)
     }
-}
-
-/// Sets or removes an entry.
-fn set<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
-    match value {
-        Some(value) => map.insert(key, value),
-        None => map.remove(&key),
-    };
 }
