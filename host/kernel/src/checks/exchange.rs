@@ -112,6 +112,15 @@ pub(super) fn is_path(path: &str) -> bool {
     path.starts_with('/') && path.bytes().all(is_path_byte)
 }
 
+/// Whether a byte has no special meaning in any part of a URL.
+pub(super) fn is_unreserved(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
+}
+
+pub(super) fn percent_encode(text: &str, is_kept: fn(u8) -> bool) -> String {
+    text.bytes().map(|byte| if is_kept(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect()
+}
+
 /// The answer of a service. `wit/check/check.wit` describes the fields.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Reply {

@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::exchange::{Reply, Request, Transport, is_path_byte};
+use super::exchange::{Reply, Request, Transport, is_path_byte, percent_encode};
 use super::instructions::Instructions;
 use super::service::{Endpoint, Host};
 
@@ -194,8 +194,7 @@ fn resolve_path(base: &str, reference: &str) -> String {
     if joined.ends_with("/.") || joined.ends_with("/..") {
         segments.push("");
     }
-    let encode = |byte: u8| if is_path_byte(byte) { char::from(byte).into() } else { format!("%{byte:02X}") };
-    format!("/{}{query}", segments.join("/")).bytes().map(encode).collect()
+    percent_encode(&format!("/{}{query}", segments.join("/")), is_path_byte)
 }
 
 /// The query keeps its question mark.

@@ -3,12 +3,11 @@
 //! Invariant: only the service sees the secret. A component writes [`PLACEHOLDER`] into its request, and reads it again
 //! where the reply repeats the secret. So the component's verdicts, faults and log cannot quote the secret.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::exchange::{Reply, Request};
+use super::exchange::{Reply, Request, is_unreserved, percent_encode};
 
 /// Stands for the secret in the path, the values of headers, and the body.
 pub const PLACEHOLDER: &str = "{secret}";
@@ -61,7 +60,7 @@ impl Secret {
         if !crate::members::is_printable(text, MAX_BYTES) {
             return Err(SecretError::NotPrintable);
         }
-        Ok(Self { text: text.into(), percent_encoded: percent_encode(text) })
+        Ok(Self { text: text.into(), percent_encoded: percent_encode(text, is_unreserved) })
     }
 
     /// The request as it is sent.
@@ -137,13 +136,6 @@ impl Request {
     }
 }
 
-fn percent_encode(text: &str) -> String {
-    let is_unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    text.bytes()
-        .map(|byte| if is_unreserved(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
-        .collect()
-}
-
 /// Replaces whatever `strip` removes, in one pass, so that no replacement is replaced again.
 fn replace<'a>(mut bytes: &'a [u8], strip: impl Fn(&'a [u8]) -> Option<&'a [u8]>, with: &str) -> Vec<u8> {
     let mut replaced = Vec::with_capacity(bytes.len());
@@ -161,6 +153,8 @@ fn replace<'a>(mut bytes: &'a [u8], strip: impl Fn(&'a [u8]) -> Option<&'a [u8]>
 
 #[cfg(test)]
 mod tests {
+    use alloc::format;
+
     use super::*;
 
     fn request(path: &str, header: &str, body: &[u8]) -> Request {

@@ -7,7 +7,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use minicbor::{Decode, Encode};
 
-use super::exchange::Transport;
+use super::exchange::{Transport, is_unreserved};
 use crate::{FeatureLevel, Ip, Rule};
 
 mod stored;
@@ -106,10 +106,7 @@ impl Service {
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
     pub fn check(&self) -> Result<(), ServiceError> {
-        let is_segment = |segment: &str| {
-            !matches!(segment, "" | "." | "..")
-                && segment.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._~".contains(&b))
-        };
+        let is_segment = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(is_unreserved);
         let is_path = self.path.strip_prefix('/').is_some_and(|path| path.split('/').all(is_segment));
         if self.port == 0 {
             Err(ServiceError::Port)
