@@ -105,7 +105,7 @@ impl State {
 
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {
         let settings = &self.meta.settings;
-        if self.meta.seats.iter().any(|row| row.holder.node == join.node) || self.validators.get(&join.node).is_some() {
+        if self.meta.has_seat(join.node) || self.validators.get(&join.node).is_some() {
             return Err(Rejection::WrongRole);
         }
         // Nobody has the key of a listed member.

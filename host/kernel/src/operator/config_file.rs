@@ -152,7 +152,7 @@ pub enum Hold {
 impl State {
     /// Whether this super can report its file.
     pub fn accepts_file_of(&self, node: NodeId) -> bool {
-        self.has(Rule::ConfigFileReports) && self.meta.seats.iter().any(|row| row.holder.node == node)
+        self.has(Rule::ConfigFileReports) && self.meta.has_seat(node)
     }
 
     /// Whether a report would change nothing, so that it can stay out of the log.

@@ -263,7 +263,7 @@ impl State {
 
     /// The rejection for a key that is not a member's: `WrongRole` for the key of a super, otherwise `UnknownNode`.
     pub(crate) fn no_member(&self, node: &NodeId) -> Rejection {
-        let is_super = self.meta.seats.iter().any(|row| row.holder.node == *node);
+        let is_super = self.meta.has_seat(*node);
         if is_super { Rejection::WrongRole } else { Rejection::UnknownNode }
     }
 

@@ -227,7 +227,7 @@ impl State {
         if validator.address.is_empty() || validator.address.len() > REASON_BYTES {
             return malformed("the address: host:port of its gRPC");
         }
-        if self.meta.seats.iter().any(|row| row.holder.node == validator.node)
+        if self.meta.has_seat(validator.node)
             || self.members.get(&validator.node).is_some_and(|member| !member.hot.queue_state.is_out())
         {
             return Err(Rejection::WrongRole);

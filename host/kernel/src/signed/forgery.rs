@@ -80,7 +80,7 @@ impl State {
     pub(crate) fn note_forgery(&mut self, kind: &str, via: Option<NodeId>, fx: &mut Effects) -> Rejection {
         let meta = &mut self.meta;
         let leader = meta.leader.unwrap_or(NodeId([0; 32]));
-        let via = via.filter(|via| meta.seats.iter().any(|row| row.holder.node == *via)).unwrap_or(leader);
+        let via = via.filter(|via| meta.has_seat(*via)).unwrap_or(leader);
         let (time_ms, round) = (meta.stamp_ms, meta.settled);
         let all = meta.forgeries.get_or_insert_default();
         let before = all.iter().position(|forgery| forgery.via == via).map(|at| all.remove(at));
@@ -98,8 +98,7 @@ impl State {
     pub fn open_forgeries(&self) -> impl Iterator<Item = &Forgery> {
         let meta = &self.meta;
         meta.forgeries.iter().flatten().filter(move |forgery| {
-            meta.stamp_ms.saturating_sub(forgery.time_ms) < FORGERY_ALERT_MS
-                && meta.seats.iter().any(|row| row.holder.node == forgery.via)
+            meta.stamp_ms.saturating_sub(forgery.time_ms) < FORGERY_ALERT_MS && meta.has_seat(forgery.via)
         })
     }
 }

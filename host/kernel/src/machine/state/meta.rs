@@ -195,6 +195,13 @@ pub struct Meta {
     pub last_backup_ms: Option<u64>,
 }
 
+impl Meta {
+    /// Whether this key is that of a super of the group.
+    pub(crate) fn has_seat(&self, node: NodeId) -> bool {
+        self.seats.iter().any(|row| row.holder.node == node)
+    }
+}
+
 /// Resources that the policies last needed. They show whether a lower limit would stop the policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct PolicyUsage {
