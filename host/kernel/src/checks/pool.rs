@@ -1,6 +1,6 @@
-//! The pool: the checked endpoints that get traffic. See `protocol.md#pool`.
+//! The pool: the checked endpoints that get traffic. See `pool.md#who-is-in-the-pool`.
 //!
-//! Traffic goes to what serves best, whatever [blame](crate::round::blame) decides, in trusted and suspect rounds alike:
+//! Traffic goes to what serves best. [Blame](crate::round::blame) decides only whether a silent member has failed.
 //! 1. A member that passes is in the pool at the address where it passed, unless it has to [wait](super::damping).
 //! 2. A member that fails leaves at once, unless the failure has a [common cause](super::common_cause) and no other
 //!    member serves better.
