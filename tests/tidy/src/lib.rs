@@ -1,7 +1,9 @@
-//! Checks the code: `rules.rs` the crates, and `plain_code.rs` the style of the kernel's hardest rules. They read only
-//! the manifests and sources of the workspace. The checks of all other files and of the history are in `../repository`.
+//! Checks the code: `rules.rs` the crates, `gates.rs` the use of feature levels, and `plain_code.rs` the style of the
+//! kernel's hardest rules. The checks of all other files and of the history are in `../repository`.
 #![forbid(unsafe_code)]
 
+#[cfg(test)]
+mod gates;
 #[cfg(test)]
 mod plain_code;
 #[cfg(test)]
