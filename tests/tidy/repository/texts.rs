@@ -66,24 +66,23 @@ fn anchors(page: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_code_refers_to_existing_sections_of_the_protocol() {
-    let sections = anchors(&root().join("host/docs/protocol.md"));
+fn the_code_refers_to_existing_sections_of_the_manual() {
     let mut count = 0;
     for path in [".rs", ".wit", ".proto"].iter().flat_map(|ends| project_files(ends)) {
         if path.starts_with(root().join("tests/tidy")) {
             continue;
         }
-        for reference in read(&path).split("protocol.md#").skip(1) {
-            let section: String = reference.chars().take_while(|c| c.is_alphanumeric() || *c == '-').collect();
-            assert!(
-                sections.contains(&section),
-                "{}: host/docs/protocol.md has no section `{section}`",
-                path.display()
-            );
+        let text = read(&path);
+        let lines = text.lines().filter(|line| line.contains(".md#"));
+        let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"-/.#".contains(c)));
+        for (name, section) in words.filter_map(|word| word.trim_end_matches('.').split_once(".md#")) {
+            let pages = ["host/docs", "host", ""].map(|folder| root().join(folder).join(format!("{name}.md")));
+            let is_there = pages.iter().any(|page| page.exists() && anchors(page).iter().any(|known| known == section));
+            assert!(is_there, "{}: {name}.md has no section `{section}`", path.display());
             count += 1;
         }
     }
-    assert!(count > 10, "only {count} references to the protocol were found");
+    assert!(count > 10, "only {count} references to the manual were found");
 }
 
 #[test]
