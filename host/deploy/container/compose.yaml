@@ -1,5 +1,5 @@
 # A whole cluster on one machine, with monitoring. Build the image with ./build, then run `docker compose up`.
-# host/docs/containers.md describes it.
+# host/docs/install.md describes it.
 name: pingward
 
 x-confined: &confined
