@@ -23,6 +23,7 @@ mod inputs;
 mod keys;
 mod ledger;
 mod lists;
+mod node_detail;
 mod nodes;
 mod operators;
 mod outages;
@@ -31,6 +32,8 @@ mod page;
 mod paging;
 mod payouts;
 mod policies;
+mod pool;
+mod queue;
 mod reach;
 mod records;
 mod reliability;
@@ -57,8 +60,7 @@ pub use approvals::{
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode};
 pub use checks::{
-    AddressFamily, ApprovedEndpoint, CheckView, ChecksStatus, EndpointOrigin, HealthView, MemberChecks, NodeChecked,
-    OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView, RoundChecks, ServiceView,
+    ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, NodeChecked, RoundChecks, ServiceView,
 };
 pub use cluster::{MemberChanged, MemberView, Members, PermitView, Permits};
 pub use decisions::{
@@ -81,10 +83,8 @@ pub use lists::{
     FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
     SyncListBody, labels_of,
 };
-pub use nodes::{
-    BanNow, NodeDetail, NodeObservation, NodeView, Nodes, OtherNode, Outdated, Queue, QueueEntry, Removed,
-    is_connected, last_answer_ms, other_view,
-};
+pub use node_detail::{BanNow, NodeDetail};
+pub use nodes::{NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, other_view};
 pub use operators::{OperatorView, Operators, WhoAmI};
 pub use outages::{CauseCount, NodeOutage, OutageGroup, OutageList, OutageView, RecentOutages};
 pub use owner::{
@@ -100,6 +100,10 @@ pub use payouts::{
 pub use policies::{
     FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, replicas,
 };
+pub use pool::{
+    AddressFamily, EndpointOrigin, OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView,
+};
+pub use queue::{Outdated, Queue, QueueEntry};
 pub use reach::{HistoryNeed, HistoryReach};
 pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
 pub use reliability::{
