@@ -1,0 +1,331 @@
+//! The table of nodes, and the details of one node.
+
+use std::collections::BTreeMap;
+
+use api::view::{NodeDetail, NodeState, NodeView, UptimeShare};
+
+use crate::read::figures::known_figures;
+use crate::read::{checks, state};
+use crate::text::{Columns, NONE, duration_text, field, pairs, rtt, short, time};
+
+const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to claim the node";
+
+pub fn nodes_text(nodes: &[NodeView]) -> String {
+    sorted_nodes_text(nodes, None)
+}
+
+fn state_word(node: &NodeView) -> Option<String> {
+    NodeState::of_view(node).map(|state| state.to_string())
+}
+
+/// The API gives a node from a list the role `follower`, although it runs none.
+fn role_text(node: &NodeView) -> String {
+    if node.list.is_some() { "listed".into() } else { field(&node.role) }
+}
+
+/// Listed nodes on one host can share their name. Their URLs tell them apart, and commands accept those too.
+fn name_text(node: &NodeView, name_counts: &BTreeMap<&str, usize>) -> String {
+    let is_shared = node.name.as_deref().and_then(|name| name_counts.get(name)).is_some_and(|count| *count > 1);
+    field(if is_shared && node.list.is_some() && node.endpoint.is_some() { &node.endpoint } else { &node.name })
+}
+
+fn standing_text(node: &NodeView) -> String {
+    let standing = node.standing.as_deref().unwrap_or_default();
+    if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
+        return NONE.into();
+    }
+    if node.ban_ended { "ban ended".into() } else { field(&node.standing) }
+}
+
+fn labels_text(node: &NodeView) -> String {
+    let labels: Vec<String> = node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    field(&labels)
+}
+
+/// The table of nodes. It has the most useful figure of the forecast, and the one that it is sorted by.
+pub(super) fn sorted_nodes_text(nodes: &[NodeView], sort: Option<&str>) -> String {
+    let shown = ["down_6h_percent", sort.unwrap_or_default().trim_start_matches('-')];
+    let figures = known_figures(nodes, |name| shown.contains(&name));
+    let mut headings = vec!["name", "key", "role"];
+    let has_states = nodes.iter().any(|node| state_word(node).is_some());
+    headings.extend(has_states.then_some("state"));
+    headings.push("standing");
+    let has_lists = nodes.iter().any(|node| node.list.is_some());
+    let has_pings = !has_lists || nodes.iter().any(|node| node.standing.is_some() && node.list.is_none());
+    headings.extend(["stream", "last pong", "rtt"].into_iter().filter(|_| has_pings));
+    let has_checks = nodes.iter().any(|node| node.check.is_some());
+    headings.extend(has_checks.then_some("check"));
+    headings.extend(figures.iter().map(|figure| figure.heading));
+    let has_labels = nodes.iter().any(|node| !node.labels.is_empty());
+    headings.extend(has_lists.then_some("list").into_iter().chain(has_labels.then_some("labels")));
+    let mut columns = Columns::new(&headings).hiding_first(&["rtt", "stream"]);
+    let mut name_counts = BTreeMap::new();
+    for name in nodes.iter().filter_map(|node| node.name.as_deref()) {
+        *name_counts.entry(name).or_default() += 1;
+    }
+    for node in nodes {
+        let mut cells = vec![name_text(node, &name_counts), short(&node.node), role_text(node)];
+        cells.extend(has_states.then(|| field(&state_word(node))));
+        cells.push(standing_text(node));
+        if has_pings {
+            let stream = if node.connected { "open" } else { NONE };
+            cells.extend([stream.into(), duration_text(node.last_answer_ago_ms), rtt(node.rtt_us)]);
+        }
+        cells.extend(has_checks.then(|| field(&node.check.as_ref().map(|check| check.outcome.clone()))));
+        cells.extend(figures.iter().map(|figure| field(&figure.text(node))));
+        cells.extend(has_lists.then(|| field(&node.list.as_ref().map(|list| list.name.clone()))));
+        cells.extend(has_labels.then(|| labels_text(node)));
+        columns.row(cells);
+    }
+    columns.text("no nodes")
+}
+
+pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
+    let node = &detail.node;
+    let is_unclaimed = node.list.is_some() && node.owner.is_none();
+    let has_never_served = node.condition.is_some() && node.last_served_ms.is_none();
+    let excuse = node.excuse.as_ref().map(|excuse| {
+        let until = excuse.until_round.map(|round| format!(", until round {round}")).unwrap_or_default();
+        format!("{}{until}", field(&excuse.kind))
+    });
+    let mut rows = vec![
+        ("node", field(&node.node)),
+        ("name", field(&node.name)),
+        ("role", role_text(node)),
+        ("list", field(&node.list.as_ref().map(|list| format!("{}, with the id {}", list.name, list.id)))),
+        ("labels", labels_text(node)),
+    ];
+    rows.extend(state::rows(&node.state));
+    if node.state.state.is_none() {
+        rows.push(("state", field(&state_word(node))));
+        rows.extend(detail.cause.as_ref().map(|cause| ("cause", field(&cause.text))));
+    }
+    rows.extend(has_never_served.then(|| ("last up", "never".into())));
+    rows.extend([
+        ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
+        ("excuse", field(&excuse)),
+        ("standing", standing_text(node)),
+        ("reason", field(&detail.reason)),
+        ("strikes", field(&detail.strikes)),
+        ("warning", field(&detail.warning)),
+    ]);
+    if let Some(ban) = &detail.ban {
+        let end = if ban.over {
+            "over: the node may return, on probation".into()
+        } else {
+            format!("about {}", time(ban.until_ms))
+        };
+        rows.push(("banned until", format!("round {}, {end}", ban.until_round)));
+    }
+    rows.extend([
+        ("ip", field(&node.ip)),
+        ("port", field(&node.port)),
+        ("address", field(&node.address)),
+        ("rest", field(&node.rest)),
+        ("version", field(&node.software)),
+        ("protocol", field(&node.version)),
+        ("stream open", field(&node.list.is_none().then_some(node.connected))),
+        ("in the queue", field(&node.queued)),
+        // An older super sends no condition.
+        ("presence", field(&node.presence.clone().filter(|_| node.condition.is_none()))),
+        ("joined in round", field(&node.joined_round)),
+        ("last answer", duration_text(node.last_answer_ago_ms)),
+        ("rtt", rtt(node.rtt_us)),
+        ("class", field(&detail.class)),
+        ("owner", if is_unclaimed { UNCLAIMED.into() } else { field(&node.owner) }),
+        ("balance", field(&detail.earned)),
+    ]);
+    rows.extend(detail.paid_out.filter(|points| *points > 0).map(|points| ("paid out", field(&points))));
+    let refusal = if node.payout_address_refused { " (not paid: it must be an Ethereum address)" } else { "" };
+    rows.extend(node.payout_address.as_ref().map(|address| ("payout address", field(address) + refusal)));
+    rows.extend(checks::node_rows(detail));
+    rows.extend(uptime.map(|share| ("uptime", share.to_string())));
+    let figures = known_figures(std::slice::from_ref(node), |name| name != "failures_7d");
+    rows.extend(figures.into_iter().map(|figure| (figure.heading, field(&figure.text(node)))));
+    if let Some(accepted) = &node.outdated {
+        let version = field(&node.version);
+        rows.push((
+            "outdated",
+            format!("the node has protocol {version}, the cluster accepts {accepted}: update the node"),
+        ));
+    }
+    if node.expelled {
+        rows.push(("expelled", "yes: the supers refuse this key".into()));
+    }
+    rows.extend(node.next_key.iter().map(|key| ("next key", format!("{key}, from the next settlement on"))));
+    let former_keys = node.former_keys.iter().rev();
+    rows.extend(
+        former_keys.map(|former| ("former key", format!("{}, until {}", former.key, time(former.replaced_ms)))),
+    );
+    if let Some(window) = &detail.maintenance {
+        rows.push(("maintenance", format!("{} to {}", time(window.start_ms), time(window.end_ms))));
+    }
+    if let Some(objection) = &detail.objection {
+        rows.push(("objection", format!("{}; see `pingward objections {}`", objection.status, short(&node.node))));
+    }
+    if let Some(retirement) = &detail.retirement {
+        rows.extend([("retired", time(retirement.time_ms)), ("retired because", field(&retirement.reason))]);
+    }
+    if let Some(address) = &detail.same_key {
+        rows.push(("same key", format!("another machine connects with this key, from {address}")));
+    }
+    rows.retain(|(_, value)| value != NONE);
+    pairs(&rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use api::view::{self, StateView};
+
+    use super::*;
+    use crate::client::decode;
+    use crate::text::testing::{KEY, check};
+
+    fn in_state(state: NodeState) -> StateView {
+        StateView { state: Some(state), ..StateView::default() }
+    }
+
+    fn follower() -> NodeView {
+        NodeView {
+            node: KEY.into(),
+            name: Some("follower-1".into()),
+            role: "follower".into(),
+            standing: Some("good".into()),
+            ..NodeView::default()
+        }
+    }
+
+    #[test]
+    fn nodes_fit_eighty_columns() {
+        let text = nodes_text(&[
+            NodeView { node: KEY.into(), name: Some("super-1".into()), role: "super".into(), ..NodeView::default() },
+            NodeView { connected: true, last_answer_ago_ms: Some(400), rtt_us: Some(1_250), ..follower() },
+        ]);
+        check(
+            &text,
+            "
+name        key       role      standing  stream  last pong  rtt
+super-1     8a88e3dd  super     -         -       -          -
+follower-1  8a88e3dd  follower  good      open    400 ms     1.2 ms
+",
+        );
+        assert!(text.lines().all(|line| line.len() <= 80));
+    }
+
+    #[test]
+    fn a_listed_node_shows_its_list_and_labels_and_nothing_about_pings() {
+        let listed = |dropped| NodeView {
+            name: Some("a.org".into()),
+            list: Some(view::ListMembership { name: "mirrors".into(), id: "a.org/debian".into(), dropped }),
+            labels: [("country".into(), "DE".into())].into(),
+            state: in_state(if dropped { NodeState::Dropped } else { NodeState::Up }),
+            last_served_ms: Some(1),
+            ..follower()
+        };
+        check(
+            &nodes_text(&[listed(false), listed(true)]),
+            "
+name   key       role    state    standing  list     labels
+a.org  8a88e3dd  listed  up       good      mirrors  country=DE
+a.org  8a88e3dd  listed  dropped  -         mirrors  country=DE
+",
+        );
+        assert!(nodes_text(&[listed(false), follower()]).contains("last pong"));
+        let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
+        for row in ["mirrors, with the id a.org/debian", "country=DE", "how to claim the node"] {
+            assert!(text.contains(row), "{text}");
+        }
+        assert!(!text.contains("stream") && !text.contains("follower"), "{text}");
+    }
+
+    #[test]
+    fn an_excused_dead_node_is_not_just_good() {
+        let node = NodeView {
+            state: StateView { state_since_ms: Some(1_000), ..in_state(NodeState::Doubtful) },
+            excuse: Some(view::explanation::RoundExcuse {
+                kind: "reconnecting".into(),
+                reason: "".into(),
+                end: "".into(),
+                until_round: Some(9),
+                until_ms: None,
+            }),
+            last_served_ms: Some(1_000),
+            ..follower()
+        };
+        let table = nodes_text(std::slice::from_ref(&node));
+        assert!(table.contains("follower  doubtful  good"), "{table}");
+        let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
+        let rows =
+            "state         doubtful\nsince         1970-01-01 00:00:01Z\nexcuse        reconnecting, until round 9\n";
+        assert!(text.contains(rows), "{text}");
+    }
+
+    #[test]
+    fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
+        let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
+        let table = nodes_text(std::slice::from_ref(&node));
+        assert!(table.contains("outdated") && !table.contains("good"), "{table}");
+        let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
+        assert!(text.contains("the node has protocol 0.1, the cluster accepts >=0.2, <0.3: update the node"), "{text}");
+    }
+
+    #[test]
+    fn a_node_that_never_worked_or_is_expelled_at_an_earlier_release_is_not_good() {
+        let never = NodeView { state: in_state(NodeState::Down), ..follower() };
+        let expelled = NodeView { condition: Some("out".into()), expelled: true, ..follower() };
+        let table = nodes_text(&[never, expelled]);
+        assert!(table.contains(" down ") && table.contains(" expelled ") && !table.contains("good"), "{table}");
+    }
+
+    #[test]
+    fn the_table_does_not_call_a_node_banned_after_the_end_of_its_ban() {
+        let table = nodes_text(&[NodeView { standing: Some("banned".into()), ban_ended: true, ..follower() }]);
+        assert!(table.contains("ban ended") && !table.contains("banned"), "{table}");
+    }
+
+    #[test]
+    fn a_banned_node_begins_with_the_cause_and_has_no_empty_rows() {
+        let reason = Some(String::from("4 strikes"));
+        let reliability = decode(&serde_json::json!({ "uptime_day_percent": 75 })).unwrap();
+        let (version, software) = (Some("0.1".into()), Some("0.6.0".into()));
+        let detail = NodeDetail {
+            node: NodeView {
+                node: "8a".into(),
+                standing: Some("banned".into()),
+                version,
+                software,
+                reliability,
+                ..follower()
+            },
+            ban: Some(view::BanNow {
+                until_round: 9,
+                until_ms: 0,
+                reason: reason.clone(),
+                over: false,
+                missing: false,
+            }),
+            cause: Some(view::Cause::new(view::CauseKind::FailedCheck, Some("answered 404"))),
+            reason,
+            ..NodeDetail::default()
+        };
+        let uptime = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
+        check(
+            &node_text(&detail, Some(decode(&uptime).unwrap())),
+            "
+node          8a
+name          follower-1
+role          follower
+cause         failed its check: answered 404
+cure          Repair the node's service, and then let a super check it again.
+standing      banned
+reason        4 strikes
+banned until  round 9, about 1970-01-01 00:00:00Z
+version       0.6.0
+protocol      0.1
+stream open   no
+in the queue  no
+uptime        50 % (up in 3 of 6 rounds on 1 day)
+",
+        );
+    }
+}
