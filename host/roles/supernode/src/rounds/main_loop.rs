@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use kernel::checks::service::Service;
-use kernel::members::HelloRejection;
 use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::OpenRound;
@@ -48,6 +47,7 @@ use crate::refused_members::RefusedMembers;
 
 mod changes;
 mod messages;
+mod streams;
 #[cfg(test)]
 mod tests;
 
@@ -439,37 +439,6 @@ impl Supernode {
                 tracing::debug!(what = task_name, node = %node, ?reject, "command rejected");
             }
         });
-    }
-
-    /// Ends a node's stream, with or without a refusal.
-    pub(super) fn close(&mut self, node: &NodeId, refusal: Option<HelloRejection>) {
-        if let Some(link) = self.followers.detach(node) {
-            if let Some(refusal) = refusal {
-                link.out.refuse(self.load().refusal_message(refusal));
-            }
-            self.handle_detached(node);
-        }
-    }
-
-    fn handle_detached(&mut self, node: &NodeId) {
-        self.uncommitted_services.remove(node);
-        self.count_streams();
-        for open_walk in &mut self.walks {
-            open_walk.walk.detach(node);
-        }
-    }
-
-    pub(super) fn handle_attached(&mut self, node: &NodeId) {
-        self.excused.remove(node);
-        self.refused_members.remove(node);
-        self.count_streams();
-        for open_walk in &mut self.walks {
-            open_walk.walk.attach(node);
-        }
-    }
-
-    fn count_streams(&self) {
-        self.metrics.streams.set(i64::try_from(self.followers.count()).unwrap_or(i64::MAX));
     }
 
     fn handle_cluster_event(&mut self, event: &ClusterEvent) {

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
+use kernel::members::HelloRejection;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::decide::{Description, Slot};
 use kernel::round::Presence;

@@ -1,0 +1,39 @@
+//! Notifies the open walks and the metrics when the stream of a follower begins or ends.
+
+use kernel::NodeId;
+use kernel::members::HelloRejection;
+
+use super::Supernode;
+
+impl Supernode {
+    /// Ends a node's stream, with or without a refusal.
+    pub(in crate::rounds) fn close(&mut self, node: &NodeId, refusal: Option<HelloRejection>) {
+        if let Some(link) = self.followers.detach(node) {
+            if let Some(refusal) = refusal {
+                link.out.refuse(self.load().refusal_message(refusal));
+            }
+            self.handle_detached(node);
+        }
+    }
+
+    pub(super) fn handle_detached(&mut self, node: &NodeId) {
+        self.uncommitted_services.remove(node);
+        self.count_streams();
+        for open_walk in &mut self.walks {
+            open_walk.walk.detach(node);
+        }
+    }
+
+    pub(in crate::rounds) fn handle_attached(&mut self, node: &NodeId) {
+        self.excused.remove(node);
+        self.refused_members.remove(node);
+        self.count_streams();
+        for open_walk in &mut self.walks {
+            open_walk.walk.attach(node);
+        }
+    }
+
+    fn count_streams(&self) {
+        self.metrics.streams.set(i64::try_from(self.followers.count()).unwrap_or(i64::MAX));
+    }
+}
