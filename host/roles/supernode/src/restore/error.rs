@@ -1,0 +1,139 @@
+//! The errors of a restore, each with its file and its hint.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use api::problem::ProblemView;
+use kernel::ClusterId;
+use net::keys::KeyError;
+use store::StoreError;
+
+/// Why a restore failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The backup cannot be read.
+    #[error("the backup cannot be read: {source}")]
+    Unreadable {
+        /// The backup.
+        file: PathBuf,
+        /// The I/O error.
+        source: io::Error,
+    },
+    /// The file is not a backup, or only a part of one.
+    #[error("this is not a complete backup: {what}")]
+    Incomplete {
+        file: PathBuf,
+        /// The first problem that was found.
+        what: String,
+    },
+    /// Only a super stores a cluster.
+    #[error("the config is not for a super")]
+    Role {
+        /// The config file.
+        config: PathBuf,
+    },
+    /// The config stores the state only in memory.
+    #[error("the config has node.storage = \"memory\", so the restored cluster would not be stored")]
+    Memory {
+        /// The config file.
+        config: PathBuf,
+    },
+    /// The backup is of a cluster with another name.
+    #[error("the backup is of {backup}, but the config has cluster.id = \"{id}\"")]
+    Cluster {
+        /// The config file.
+        config: PathBuf,
+        backup: ClusterId,
+        /// The id in the config.
+        id: String,
+    },
+    /// The data folder contains a cluster.
+    #[error("the data folder already contains a cluster; nothing was restored")]
+    Occupied {
+        /// The cluster's file.
+        file: PathBuf,
+    },
+    /// The previous data folder cannot be read, or has no later state of the backup's cluster.
+    #[error("the previous data folder cannot be used: {why}")]
+    Previous {
+        /// Its state file.
+        file: PathBuf,
+        why: String,
+    },
+    /// The node's key or data folder cannot be used.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    /// The system has no random bytes for the new genesis.
+    #[error("cannot get random bytes from the system: {0}")]
+    Random(getrandom::Error),
+    /// The store cannot read the backup.
+    #[error("{source}")]
+    Read {
+        /// The backup.
+        file: PathBuf,
+        source: StoreError,
+    },
+    /// Writing the new cluster failed.
+    #[error("{source}")]
+    Write {
+        /// The incomplete file.
+        draft: PathBuf,
+        source: StoreError,
+    },
+    /// The restored state rejects the command that starts its new incarnation.
+    #[error("{}", problem.detail)]
+    Refused {
+        /// The config file.
+        config: PathBuf,
+        /// Why the state rejects it.
+        problem: Box<ProblemView>,
+    },
+    /// The complete file cannot be renamed.
+    #[error("{} cannot be created: {source}", file.display())]
+    Rename {
+        /// The new name.
+        file: PathBuf,
+        /// The I/O error.
+        source: io::Error,
+    },
+}
+
+impl RestoreError {
+    /// The file to which the error refers.
+    pub fn file(&self) -> Option<&Path> {
+        match self {
+            Self::Unreadable { file, .. }
+            | Self::Incomplete { file, .. }
+            | Self::Occupied { file }
+            | Self::Previous { file, .. }
+            | Self::Read { file, .. }
+            | Self::Write { draft: file, .. } => Some(file),
+            Self::Role { config }
+            | Self::Memory { config }
+            | Self::Cluster { config, .. }
+            | Self::Refused { config, .. } => Some(config),
+            Self::Key(_) | Self::Random(_) | Self::Rename { .. } => None,
+        }
+    }
+
+    /// How to fix the problem.
+    pub fn hint(&self) -> Option<String> {
+        Some(match self {
+            Self::Unreadable { .. } => "check the path and its permissions".into(),
+            Self::Incomplete { .. } => "copy it again, or use another backup".into(),
+            Self::Role { .. } => "pass the config of a super with --config FILE".into(),
+            Self::Memory { .. } => "set node.storage = \"disk\"".into(),
+            Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),
+            Self::Occupied { file } => format!(
+                "name another node.data_dir in the config, and add --previous {}, so that payouts and other decisions \
+                 after the backup are applied again",
+                file.parent().unwrap_or(file).display()
+            ),
+            Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
+            Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),
+            Self::Refused { problem, .. } => problem.hint.clone(),
+            Self::Rename { .. } => "check the folder and the disk".into(),
+            Self::Key(_) | Self::Random(_) | Self::Read { .. } => return None,
+        })
+    }
+}

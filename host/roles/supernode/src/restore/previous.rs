@@ -1,0 +1,66 @@
+//! Reads what followed a backup from the previous data folder.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use kernel::State;
+use kernel::supers::restore::plan::SurvivingFiles;
+use net::files::{LOG_FILE, STATE_FILE};
+use store::StoppedSuper;
+
+use super::{RestoreError, old_folders};
+
+/// The data folder from which decisions that followed the backup are applied again.
+#[derive(Clone, Copy, Debug)]
+pub enum Previous<'a> {
+    /// The config's folder with `.old` after its name. The restore continues if that cannot be used.
+    Beside,
+    /// The restore fails if this folder cannot be used.
+    Folder(&'a Path),
+    None,
+}
+
+/// `None` without a usable previous folder.
+pub(super) fn read_previous(
+    backup: &State,
+    previous: Previous<'_>,
+    data_dir: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<Option<SurvivingFiles>, RestoreError> {
+    match previous {
+        Previous::None => Ok(None),
+        Previous::Folder(folder) => {
+            if let Some(nested) = old_folders::nested_in(folder, data_dir) {
+                warnings.push(format!("{} may be newer than the given folder, and was not used", nested.display()));
+            }
+            let failed = |why| RestoreError::Previous { file: folder.join(STATE_FILE), why };
+            read_folder(backup, folder, warnings).map(Some).map_err(failed)
+        }
+        Previous::Beside => {
+            for folder in old_folders::candidates(data_dir) {
+                match read_folder(backup, &folder, warnings) {
+                    Ok(surviving) => return Ok(Some(surviving)),
+                    Err(why) => warnings.push(format!("{} was not used: {why}", folder.display())),
+                }
+            }
+            Ok(None)
+        }
+    }
+}
+
+/// The error says why the folder cannot be used.
+fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Result<SurvivingFiles, String> {
+    let mut later = StoppedSuper::read(&folder.join(STATE_FILE)).map_err(|error| error.to_string())?;
+    let log = folder.join(LOG_FILE);
+    if let Err(error) = later.apply_log(&log) {
+        warnings.push(format!("{} was not used, so the last changes may be missing: {error}", log.display()));
+    }
+    if !later.state.complements(backup) {
+        return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
+    }
+    let mut payout_rows = BTreeMap::new();
+    for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
+        payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
+    }
+    Ok(SurvivingFiles { state: later.state.clone(), payout_rows })
+}
