@@ -84,7 +84,9 @@ pub use lists::{
     SyncListBody, labels_of,
 };
 pub use node_detail::{BanNow, NodeDetail};
-pub use nodes::{NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, other_view};
+pub use nodes::{
+    NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, last_success_ms, other_view,
+};
 pub use operators::{OperatorView, Operators, WhoAmI};
 pub use outages::{CauseCount, NodeOutage, OutageGroup, OutageList, OutageView, RecentOutages};
 pub use owner::{

@@ -23,7 +23,7 @@ use api::view::explanation::{
 };
 use api::view::{
     Cause, CauseKind, FaultView, FormerKey, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    ReliabilityView, RoundSummary, StateView, name_of, non_empty, nonzero_round,
+    ReliabilityView, RoundSummary, StateView, last_success_ms, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -435,7 +435,7 @@ fn situation_of(
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),
         excuse: latest.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
-        last_served_ms: state.last_served_ms(member).max(state.spot_pass_ms(member)),
+        last_served_ms: last_success_ms(member, state),
         standing: hot.standing.name().into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),

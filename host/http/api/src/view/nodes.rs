@@ -212,7 +212,7 @@ impl NodeView {
             condition: Some(facts.condition.name().into()),
             observation: Some(facts.observation.name().into()),
             excuse: facts.excuse.map(|excuse| RoundExcuse::of(excuse, state)),
-            last_served_ms: state.last_served_ms(member).max(state.spot_pass_ms(member)),
+            last_served_ms: last_success_ms(member, state),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),
@@ -231,6 +231,11 @@ impl NodeView {
             check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
         }
     }
+}
+
+/// When a member last served in a round or passed a spot check, ms since 1970; `None` if it never did.
+pub fn last_success_ms(member: &Member, state: &State) -> Option<u64> {
+    state.last_served_ms(member).max(state.spot_pass_ms(member))
 }
 
 /// When a member last answered a super, ms since 1970; estimated if it has no stream to this one. `None` if it never
