@@ -96,11 +96,7 @@ impl Members {
 /// Whether a person has taken the member out. A policy's penalty does not count, because a broken check can cause it.
 fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
     let is_excluded_by_operator = member.hot.standing.is_excluded() && member.profile.decided_by.is_none();
-    is_excluded_by_operator
-        || member.is_dropped()
-        || member.is_drained()
-        || member.retirement().is_some()
-        || state.check_key(node).is_err()
+    is_excluded_by_operator || member.is_drained() || !state.may_return(node, member)
 }
 
 #[derive(Debug, PartialEq, Eq)]
