@@ -1,0 +1,118 @@
+//! The series behind the alerts of a super.
+
+use kernel::policies::decide::Slot;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use rest::metrics::{Label, Series};
+
+use super::gauge_value;
+use crate::alerts::Health;
+
+/// Two labels, `node` and `name`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct BySuper {
+    node: String,
+    name: String,
+}
+
+impl Health {
+    /// Adds the series about supers, validators and this node's clock. `diverged` and `stuck` are known only to the
+    /// leader.
+    pub fn add_to(&self, series: &mut Series) {
+        // A super that waits to be added to a cluster knows nothing about it.
+        if self.members.is_empty() {
+            return;
+        }
+        let (voters, answering) = self.voters();
+        series.add_gauge("group_members", "Supers in the cluster", Some(self.members.len()));
+        series.add_gauge("group_voters", "Supers that vote", Some(voters));
+        series.add_gauge("group_voters_answering", "Voting supers that answer", answering);
+        let has_leader = self.leader.is_some() && self.lost_majority().is_none();
+        let help = "1 if this super knows a leader that answers and has a majority";
+        series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
+        let (lags, answers) = (Family::<BySuper, Gauge>::default(), Family::<BySuper, Gauge>::default());
+        for member in &self.members {
+            let label = BySuper { node: member.key.to_string(), name: member.name.clone() };
+            if let Some(lag) = member.lag {
+                lags.get_or_create(&label).set(gauge_value(lag));
+            }
+            if let Some(is_answering) = member.reachable {
+                answers.get_or_create(&label).set(is_answering.into());
+            }
+        }
+        series.add("group_lag_entries", "Log entries that a super has not yet received", lags);
+        series.add("group_answers", "1 if a super answers, 0 if not", answers);
+        series.add_gauge("validators", "Validators in the active set", Some(self.validators.len()));
+        let connected = self.validators.iter().filter(|(_, is_connected)| *is_connected).count();
+        let help = "Validators in the active set with a stream to this super";
+        series.add_gauge("validators_connected", help, Some(connected));
+        let help = "Signatures that seal a batch of records";
+        series.add_gauge("validators_quorum", help, Some(self.quorum).filter(|_| !self.validators.is_empty()));
+        let help = "Batches of records without enough signatures, as seen by the leader; needs an operator if above 0";
+        series.add_gauge("records_stuck_batches", help, Some(self.stuck_batches.len()).filter(|_| self.leads));
+        let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
+                    above 0";
+        series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
+        let help = "Members that this super refuses for capacity, and that answer no other super";
+        series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
+        let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
+        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));
+        let help = "1 while a restore from a backup waits for an admin's confirmation";
+        series.add_gauge("restore_unconfirmed", help, Some(i64::from(self.is_restore_unconfirmed)));
+        let age = ConstGauge::new(self.settled_ago.as_secs_f64());
+        series.add_seconds("settled_age", "Time since this super last received a settled round", age);
+        let help = "Difference between this clock and the cluster's time; 0 within the tolerance";
+        let offset = ConstGauge::new(self.clock_off_ms.unwrap_or(0) as f64 / 1_000.0);
+        series.add_seconds("clock_offset", help, offset);
+        series.add_seconds("round_interval", "Length of a round", ConstGauge::new(self.interval.as_secs_f64()));
+        let held = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL.into_iter().filter(|slot| *slot != Slot::Check) {
+            held.get_or_create(&[("slot", slot.name())]).set(self.held_slots.contains(&slot).into());
+        }
+        series.add("moves_held", "1 while suspensions or bans by a slot's policy wait for an operator", held);
+        let failing = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL {
+            let is_failing = self.failing_policies.iter().any(|policy| policy.slot == slot);
+            failing.get_or_create(&[("slot", slot.name())]).set(is_failing.into());
+        }
+        series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
+        let unapproved = Family::<Label, Gauge>::default();
+        for slot in Slot::ALL {
+            let is_waiting = self.config_files.waiting.iter().any(|policy| policy.slot == slot);
+            unapproved.get_or_create(&[("slot", slot.name())]).set(is_waiting.into());
+        }
+        series.add(
+            "policy_unapproved",
+            "1 while the policy in a super's config file waits for approvers, supers or validators",
+            unapproved,
+        );
+        let help = "1 while an edit of a policy or cluster setting in a super's config file is rejected or held";
+        series.add_gauge("config_not_applied", help, Some(i64::from(self.config_files.not_applied.is_some())));
+        let help = "1 while this super's config file is invalid, or has an edit that needs a restart";
+        series.add_gauge("config_not_loaded", help, Some(i64::from(self.config_files.not_loaded.is_some())));
+        let forged = Family::<BySuper, Gauge>::default();
+        for row in &self.forgeries {
+            let count = row.forgery.as_ref().map_or(0, |forgery| gauge_value(forgery.count));
+            forged.get_or_create(&BySuper { node: row.node.to_string(), name: row.name.clone() }).set(count);
+        }
+        let help = "Requests that a super proposed without their authors' signatures; needs an operator if above 0";
+        series.add("forged_commands", help, forged);
+        self.checks.add_to(series);
+        // Validators report only to the leader, so the reports on another super are outdated.
+        if self.leads {
+            self.add_statement_problems(series);
+        }
+    }
+
+    fn add_statement_problems(&self, series: &mut Series) {
+        let problems = Family::<Label, Gauge>::default();
+        for (kind, is_difference) in [("refused", true), ("unchecked", false)] {
+            let failed = self.audit_reports.iter().filter(|(_, report)| report.problem.is_some());
+            let count = failed.filter(|(_, report)| report.is_difference == is_difference).count();
+            problems.get_or_create(&[("kind", kind)]).set(gauge_value(count as u64));
+        }
+        let help = "Validators that derive other results than the leader (refused) or cannot check rounds (unchecked)";
+        series.add("statement_problems", help, problems);
+    }
+}
