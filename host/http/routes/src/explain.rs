@@ -41,32 +41,14 @@ use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use kernel::{Digest, NodeId, RoundId, Standing, State};
 use rest::access::Caller;
 use store::{Store, StoreError};
-pub(crate) use stored::RoundKeys;
 pub use stored::StoredChecks;
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
 use supernode::early_warnings::EarlyWarnings;
-use supernode::group::Group;
 use supernode::outages::OutageReader;
+use supernode::read_state::ReadState;
 use supernode::refused_members::RefusedMembers;
 
 use crate::rounds::days::{DailyPresence, expected_rounds};
-
-/// Short access to a state that may change between two calls.
-pub trait ReadState {
-    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
-}
-
-impl ReadState for Group {
-    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        self.read(read)
-    }
-}
-
-impl ReadState for State {
-    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(self)
-    }
-}
 
 /// Why there is no explanation.
 #[derive(Debug, thiserror::Error)]

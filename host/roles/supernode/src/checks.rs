@@ -41,6 +41,7 @@ use self::rate_limit::RateLimit;
 use crate::connected_followers::ConnectedFollowers;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
+use crate::round_keys::RoundKeys;
 
 /// Concurrent checks that are allowed even if followers use all connections. They use the node's reserve of open files.
 const MIN_CONCURRENT_CHECKS: usize = 32;
@@ -119,14 +120,12 @@ impl Checker {
             return Ok(());
         }
         let Some((record, settle)) = store.round(round)?.zip(store.settlement(round)?) else { return Ok(()) };
-        let known =
-            group.read(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
-        let Some((mut queue, checks)) = store.round_keys(&record, known)?.zip(settle.report.checks) else {
+        let Some((keys, checks)) = RoundKeys::read(group, store, &record)?.zip(settle.report.checks) else {
             return Ok(());
         };
-        queue.sort_unstable();
+        let queue = keys.sorted.into();
         let is_suspect = record.guard_result.is_suspect();
-        self.set_latest(Some(Arc::new(CheckedRound { round, queue: queue.into(), is_suspect, checks: *checks })));
+        self.set_latest(Some(Arc::new(CheckedRound { round, queue, is_suspect, checks: *checks })));
         Ok(())
     }
 

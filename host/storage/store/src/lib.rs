@@ -40,7 +40,6 @@ mod pending;
 mod read;
 mod records;
 mod replay;
-mod round_keys;
 mod rows;
 mod shrink;
 mod since;

@@ -14,9 +14,11 @@ use kernel::settlement::grounds::{Grounds, Hits};
 use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
 use store::{MoveKey, Seek, Store, StoreError};
 use supernode::incident::{self, PAGE};
+use supernode::read_state::ReadState;
+use supernode::round_keys::RoundKeys;
 use wire::message::Incident;
 
-use super::{ExplainError, ReadState};
+use super::ExplainError;
 
 /// Number of rounds whose presence is shown.
 const RECENT_ROUNDS: u64 = 30;
@@ -186,34 +188,6 @@ impl StoredChecks {
             name,
             &self.reasons,
         ))
-    }
-}
-
-/// The keys that a round's members had then. A record is sorted by number, and a settlement by key.
-pub(crate) struct RoundKeys {
-    by_number: Vec<NodeId>,
-    pub(crate) sorted: Vec<NodeId>,
-}
-
-impl RoundKeys {
-    /// `None` if a key is lost, because its member was removed below feature level 3.
-    pub(crate) fn read(
-        cluster: &impl ReadState,
-        store: &Store,
-        record: &RoundRecord,
-    ) -> Result<Option<Self>, StoreError> {
-        let known: Vec<Option<NodeId>> = cluster
-            .read_state(|state| record.members.iter().map(|number| state.numbers.get(number).copied()).collect());
-        Ok(store.round_keys(record, known)?.map(|by_number| {
-            let mut sorted = by_number.clone();
-            sorted.sort_unstable();
-            Self { by_number, sorted }
-        }))
-    }
-
-    /// The position in the settlement of the member that has the position `at` in the record.
-    fn position(&self, at: usize) -> Option<usize> {
-        self.sorted.binary_search(self.by_number.get(at)?).ok()
     }
 }
 

@@ -11,9 +11,9 @@ use rest::capacity::blocking;
 use rest::store_failed;
 use store::{Store, StoreError};
 use supernode::group::Group;
+use supernode::round_keys::RoundKeys;
 
 use crate::App;
-use crate::explain::RoundKeys;
 use crate::response::Freshness;
 
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
