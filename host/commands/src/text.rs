@@ -164,13 +164,15 @@ impl Field for Value {
             Self::Null => NONE.into(),
             Self::String(text) => text.clone(),
             Self::Bool(is_set) => is_set.text(),
-            Self::Array(items) => {
-                let item = |item: &Self| item.as_str().map_or_else(|| item.to_string(), Into::into);
-                items.iter().map(item).collect::<Vec<String>>().text()
-            }
+            Self::Array(items) => items.iter().map(unquoted).collect::<Vec<String>>().text(),
             Self::Number(_) | Self::Object(_) => self.to_string(),
         }
     }
+}
+
+/// A value as JSON, but a string without its quotes, as users write a setting.
+pub fn unquoted(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), Into::into)
 }
 
 /// A field as text; `-` if it is unknown or an empty list.
@@ -182,6 +184,11 @@ pub fn field(value: &impl Field) -> String {
 pub fn short(value: &impl Field) -> String {
     let text = value.text();
     text.strip_prefix("sha256:").unwrap_or(&text).chars().take(8).collect()
+}
+
+/// The display name of a node, or else the beginning of its key.
+pub fn name_or_key(name: Option<&String>, key: &impl Field) -> String {
+    name.map_or_else(|| short(key), field)
 }
 
 /// A time of the API (ms since 1970), shown in UTC.

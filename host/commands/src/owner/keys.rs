@@ -17,7 +17,7 @@ use crate::options::owner::{RequestOptions, Validity};
 use crate::options::source::{PageOptions, ReadOptions};
 use crate::read::nodes::nodes_text;
 use crate::signed::Signer;
-use crate::text::{field, note, pluralize, short};
+use crate::text::{field, name_or_key, note, pluralize};
 use crate::{block_on, renaming};
 
 /// Set a node's payout address or owner key, or replace its key
@@ -134,7 +134,7 @@ fn ownership(node: &NodeView) -> Ownership {
 }
 
 pub(super) fn name(answer: &Ownership) -> String {
-    answer.name.as_ref().map_or_else(|| short(&answer.node), field)
+    name_or_key(answer.name.as_ref(), &answer.node)
 }
 
 pub(crate) fn owner_text(answer: &Ownership) -> String {

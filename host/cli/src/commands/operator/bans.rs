@@ -12,7 +12,7 @@ use commands::options::duration::duration_ms;
 use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::options::values::reason;
-use commands::text::{Columns, field, note, pluralize, short, time};
+use commands::text::{Columns, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
 use serde_json::Value;
@@ -72,7 +72,7 @@ fn cures(answer: &view::Bans) -> Vec<String> {
     let mut nodes: BTreeMap<&String, Vec<String>> = BTreeMap::new();
     for ban in answer.bans.iter().filter(|ban| ban.active).map(|ban| &ban.began) {
         if let Some(cause) = &ban.cause {
-            nodes.entry(&cause.cure).or_default().push(ban.name.as_ref().map_or_else(|| short(&ban.node), field));
+            nodes.entry(&cause.cure).or_default().push(name_or_key(ban.name.as_ref(), &ban.node));
         }
     }
     let line = |(cure, mut names): (&String, Vec<String>)| {

@@ -6,7 +6,7 @@ use commands::client::decode;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
-use commands::text::{sentence, short, time};
+use commands::text::{name_or_key, sentence, short, time};
 use http::Method;
 use kernel::checks::result::CheckOutcome;
 
@@ -37,7 +37,7 @@ impl CheckNode {
 }
 
 fn name(checked: &NodeChecked) -> String {
-    checked.name.clone().unwrap_or_else(|| short(&checked.node))
+    name_or_key(checked.name.as_ref(), &checked.node)
 }
 
 fn text(checked: &NodeChecked) -> String {

@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use commands::client::{is_outcome_unknown, query_text};
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
-use commands::text::{Columns, field, pairs, pluralize, sentence, short, time};
+use commands::text::{Columns, field, name_or_key, pairs, pluralize, sentence, time};
 use kernel::points::payout::check_name;
 
 pub(super) use close::preview_text;
@@ -197,7 +197,7 @@ fn rows_text<'a>(rows: impl IntoIterator<Item = &'a PayoutRowView>) -> String {
 }
 
 fn row_name(row: &PayoutRowView) -> String {
-    row.name.clone().unwrap_or_else(|| short(&row.node))
+    name_or_key(row.name.as_ref(), &row.node)
 }
 
 /// At most `limit` of the largest rows of `count`. `advice` ends the line about the others.

@@ -6,7 +6,7 @@ use api::kinds::Readiness;
 use api::view::{PolicyView, ReplicaView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::text::{note, pluralize, short};
+use commands::text::{name_or_key, note, pluralize};
 use kernel::base::limits::STAGE_S;
 use kernel::policies::decide::Slot;
 
@@ -113,5 +113,5 @@ pub fn nodes(policy: &PolicyView) -> impl Iterator<Item = &ReplicaView> {
 }
 
 pub fn node_name(node: &ReplicaView) -> String {
-    node.name.clone().unwrap_or_else(|| short(&node.node))
+    name_or_key(node.name.as_ref(), &node.node)
 }

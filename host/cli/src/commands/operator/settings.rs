@@ -5,7 +5,7 @@ use clap::Args;
 use commands::client::decode;
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
-use commands::text::{Columns, field, note, sentence};
+use commands::text::{Columns, field, note, sentence, unquoted};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
 use serde_json::Value;
@@ -57,14 +57,14 @@ impl ShowSettings {
 
 /// The default of a key, if `value` is not the default.
 fn other_default(defaults: &Settings, key: &str, value: &Value) -> Option<String> {
-    let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
+    let text = unquoted(value);
     defaults.value(key).filter(|default| *default != text)
 }
 
 fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
     let mut columns = Columns::new(&["key", "value", "that is", "default"]);
     for (key, value) in &answer.settings {
-        let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
+        let text = unquoted(value);
         let readable = field(&answer.readable.get(key.as_ref()).cloned());
         columns.row([key.to_string(), text, readable, other_default(defaults, key, value).unwrap_or_default()]);
     }

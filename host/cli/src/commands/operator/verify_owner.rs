@@ -10,7 +10,7 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{public_key, reason};
-use commands::text::{pairs, sentence, short};
+use commands::text::{name_or_key, pairs, sentence};
 use http::Method;
 use kernel::NodeId;
 use kernel::base::limits::REASON_CHARS;
@@ -62,7 +62,7 @@ impl VerifyOwner {
         let (api, output) = (self.connection.operator_api()?, self.connection.output);
         let node = resolve::node(&api, &self.node).await?;
         let detail: NodeDetail = api.read(&format!("/v1/nodes/{node}")).await?;
-        let name = detail.node.name.clone().unwrap_or_else(|| short(&detail.node.node));
+        let name = name_or_key(detail.node.name.as_ref(), &detail.node.node);
         let (Some(_), Some(endpoint)) = (&detail.node.list, &detail.node.endpoint) else {
             let hint = "the owner of a follower sets an owner key with `pingward owner set`";
             return Err(Failure::new(format!("{name} is not a listed node"), hint));

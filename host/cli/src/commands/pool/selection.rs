@@ -1,5 +1,6 @@
 //! The filters that a super applies to the pool.
 
+use api::problem::Code;
 use api::view::AddressFamily;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -51,7 +52,7 @@ fn family() -> impl TypedValueParser<Value = AddressFamily> {
 
 /// A super of an earlier release rejects a filter that it does not know.
 pub fn with_upgrade_hint(failure: Failure) -> Failure {
-    if failure.code.as_deref() == Some("bad_query") && failure.message.contains("unknown") {
+    if failure.has_code(Code::BadQuery) && failure.message.contains("unknown") {
         return Failure { hint: Some("upgrade the supers, or leave out that filter".into()), ..failure };
     }
     failure

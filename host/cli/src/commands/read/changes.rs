@@ -8,7 +8,7 @@ use commands::options::output::Format;
 use commands::options::resolve;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::read::events::{author, change_text};
-use commands::text::{Columns, field, short, time};
+use commands::text::{Columns, name_or_key, time};
 
 /// Show the change log: what changed, by whom, when and why
 ///
@@ -80,7 +80,7 @@ impl Changes {
 fn table(answer: &view::Changes) -> Columns {
     let mut columns = Columns::new(&["time", "by", "super", "change"]);
     for change in &answer.changes {
-        let via = change.super_name.as_ref().map_or_else(|| short(&change.via), field);
+        let via = name_or_key(change.super_name.as_ref(), &change.via);
         columns.row([time(change.time_ms), author(change), via, change_text(change)]);
     }
     columns

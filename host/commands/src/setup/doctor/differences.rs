@@ -8,6 +8,7 @@ use kernel::policies::decide::Slot;
 use kernel::{Digest, Settings};
 
 use super::Finding;
+use crate::text::unquoted;
 
 const CHECK: &str = "config";
 
@@ -39,7 +40,7 @@ fn latest_value(view: &SettingsView, key: &str) -> Option<String> {
         return Some(next.accept_versions.clone());
     }
     let value = view.next.as_ref().and_then(|next| next.settings.get(key)).or_else(|| view.settings.get(key))?;
-    Some(value.as_str().map_or_else(|| value.to_string(), String::from))
+    Some(unquoted(value))
 }
 
 fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> Option<Finding> {
