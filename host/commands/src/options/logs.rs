@@ -34,8 +34,7 @@ impl Logs {
     /// Starts logging, with the filter `default` if the user sets none. Drop the result at the end of the process,
     /// because that writes the last lines.
     pub fn start(&self, default: &str) -> Result<LogFlushGuard, Failure> {
-        // openraft warns about problems that it solves itself, and users cannot act on these warnings.
-        let default_filter = format!("{default},openraft=error");
+        let default_filter = default_filter(default);
         let text = self.log.as_deref().filter(|text| !text.is_empty()).unwrap_or(&default_filter);
         let filter = EnvFilter::try_new(log_aliases::expand(text)).map_err(|error| {
             Failure::usage(
@@ -63,6 +62,12 @@ impl Logs {
     }
 }
 
+/// openraft warns about problems that it solves itself, and users cannot act on these warnings. It also logs an error
+/// for each call that meets a stopped core, even during a clean stop. A core that fails logs the cause itself.
+fn default_filter(own: &str) -> String {
+    format!("{own},openraft=error,openraft::raft::stream_append=off,openraft::raft::raft_inner=off")
+}
+
 /// Whether standard error is systemd's journal. A child process inherits the variable, even if its output is redirected.
 fn is_journal() -> bool {
     let stream = rustix::fs::fstat(io::stderr()).map(|stream| format!("{}:{}", stream.st_dev, stream.st_ino));
@@ -76,5 +81,21 @@ pub struct LogFlushGuard(LogWriter);
 impl Drop for LogFlushGuard {
     fn drop(&mut self) {
         self.0.finish();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+    use tracing_subscriber::filter::Targets;
+
+    use super::*;
+
+    #[test]
+    fn a_failure_of_the_raft_core_is_logged_but_a_call_to_a_stopped_core_is_not() {
+        let filter: Targets = default_filter("info").parse().unwrap();
+        assert!(filter.would_enable("openraft::core::raft_core", &Level::ERROR));
+        assert!(!filter.would_enable("openraft::raft::stream_append", &Level::ERROR));
+        assert!(!filter.would_enable("openraft::raft::raft_inner", &Level::ERROR));
     }
 }
