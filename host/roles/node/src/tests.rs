@@ -2,9 +2,10 @@
 
 mod description;
 mod follower;
+mod follower_streams;
+mod kit;
 mod metrics;
 mod nodes;
 mod notify;
 mod rest;
-mod streams;
 mod stub_super;

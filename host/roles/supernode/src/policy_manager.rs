@@ -46,7 +46,7 @@ struct Inner {
     file: parking_lot::Mutex<Option<config_file::LoadedFile>>,
     /// The time limit of policies that a test has set.
     #[cfg(any(test, feature = "testing"))]
-    deadline_ms: std::sync::OnceLock<u64>,
+    deadline_ms: RwLock<Option<u64>>,
 }
 
 /// The result of compiling a policy on this super.
@@ -101,7 +101,7 @@ impl PolicyManager {
             change_lock: tokio::sync::Mutex::new(()),
             file: parking_lot::Mutex::default(),
             #[cfg(any(test, feature = "testing"))]
-            deadline_ms: std::sync::OnceLock::new(),
+            deadline_ms: RwLock::new(None),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -109,7 +109,7 @@ impl PolicyManager {
     /// The limits with which policies run on this super: those of the cluster, unless a test sets the time limit.
     pub fn limits(&self, cluster: LimitSettings) -> LimitSettings {
         #[cfg(any(test, feature = "testing"))]
-        if let Some(&deadline_ms) = self.inner.deadline_ms.get() {
+        if let Some(deadline_ms) = *self.inner.deadline_ms.read() {
             return LimitSettings { deadline_ms, ..cluster };
         }
         cluster
@@ -118,7 +118,7 @@ impl PolicyManager {
     /// Simulates a slow or a fast machine: each policy gets this much wall-clock time.
     #[cfg(any(test, feature = "testing"))]
     pub fn set_deadline_ms(&self, deadline_ms: u64) {
-        self.inner.deadline_ms.get_or_init(|| deadline_ms);
+        *self.inner.deadline_ms.write() = Some(deadline_ms);
     }
 
     /// The compiled policy, if it can run on this super now.

@@ -9,7 +9,6 @@ use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, 
 use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::policies::decide::Slot;
-use kernel::signed::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, Standing, State};
 use net::addresses::is_own_address;
@@ -26,6 +25,8 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::kit::cluster::TestCluster;
+use super::kit::{HANG, end, follower_key, group, sign, signed, start_super, until};
 use crate::StartOptions;
 
 mod approvals;
@@ -38,9 +39,6 @@ mod large_messages;
 mod policies;
 mod records;
 mod statements;
-
-/// Timeout that only detects hangs. No test depends on its length.
-const HANG: Duration = Duration::from_secs(120);
 
 async fn reload_config(node: &Node, config: &Config) -> Result<ReloadResult, PolicyError> {
     node.context().part::<SuperPart>().unwrap().apply_config(config).await
@@ -75,12 +73,7 @@ impl Lab {
     }
 
     async fn start_with(&self, config: Config) -> anyhow::Result<Node> {
-        let options = StartOptions {
-            disk: Some(self.disk.clone()),
-            key: Some(NodeKey::from_seed(&[1; 32])),
-            ..StartOptions::default()
-        };
-        crate::start(config, options).await
+        start_super(config, NodeKey::from_seed(&[1; 32]), self.disk.clone()).await
     }
 
     async fn follower(&self, number: u8, super_1: &Node) -> Node {
@@ -102,53 +95,6 @@ impl Lab {
     }
 }
 
-fn group(node: &Node) -> Group {
-    node.context().part::<SuperPart>().unwrap().group.clone()
-}
-
-fn follower_key(number: u8) -> NodeKey {
-    NodeKey::from_seed(&[100 + number; 32])
-}
-
-/// Signs a payload, after adding the cluster and an expiry.
-fn sign(group: &Group, payload_type: &str, mut payload: Value, signers: &[&NodeKey]) -> Proof {
-    payload["cluster"] = group.read(|state| state.meta.cluster.to_string()).into();
-    payload["expires_ms"] = (group.now_ms() + 600_000).into();
-    let payload = payload.to_string().into_bytes();
-    Proof { signatures: signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect(), payload }
-}
-
-/// The command that an honest super builds from a signed request.
-fn signed(group: &Group, payload_type: &str, payload: Value, signers: &[&NodeKey]) -> Command {
-    let cluster = group.read(|state| state.meta.cluster.clone());
-    sign(group, payload_type, payload, signers).command(payload_type, &cluster, group.now_ms(), None).unwrap()
-}
-
-/// Waits until the state meets a condition.
-async fn until<T>(node: &Node, what: &str, condition: impl Fn(&State) -> Option<T>) -> T {
-    let group = group(node);
-    let mut applied = group.applied();
-    let value = timeout(HANG, async {
-        loop {
-            applied.borrow_and_update();
-            if let Some(value) = group.read(&condition) {
-                return value;
-            }
-            tokio::select! {
-                changed = applied.changed() => changed.unwrap(),
-                why = node.wait_until_failed() => panic!("the node failed while the test waited for {what}: {why}"),
-            }
-        }
-    });
-    match value.await {
-        Ok(value) => value,
-        Err(_) => panic!(
-            "timeout while waiting for {what}; {:?}",
-            group.read(|s| (s.meta.settled, s.queue.len(), s.meta.suspect))
-        ),
-    }
-}
-
 fn earned(state: &State, node: NodeId) -> i64 {
     state.members.get(&node).map_or(0, |member| member.hot.earned.0)
 }
@@ -167,12 +113,6 @@ fn assert_no_strikes(state: &State) {
         assert_eq!((member.hot.standing, member.hot.strikes), (Standing::Good, 0), "{node:?}");
     }
     assert_eq!(state.sum(), 0, "the sum of all points is zero");
-}
-
-async fn end(nodes: Vec<Node>) {
-    for node in nodes {
-        node.stop().await.unwrap();
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

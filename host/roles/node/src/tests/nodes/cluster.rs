@@ -8,6 +8,7 @@ use kernel::base::limits::SEATS;
 use kernel::round::Presence;
 
 use super::*;
+use crate::tests::kit::cluster::{POLL, Super};
 
 mod alerts;
 mod checks;
@@ -15,182 +16,6 @@ mod divergence;
 mod forgeries;
 mod policies;
 mod repair;
-
-/// Supers that were started one after the other and added to the group of the first.
-pub(super) struct TestCluster {
-    dir: TempDir,
-    supers: Vec<Super>,
-    settings: Settings,
-}
-
-struct Super {
-    key: NodeKey,
-    config: Config,
-    disks: Disks,
-    node: Option<Node>,
-}
-
-impl TestCluster {
-    /// Starts with one super that creates the cluster.
-    async fn new(interval_ms: u64) -> Self {
-        // The longest possible timeout, because this process runs many nodes.
-        let settings = Settings { interval_ms, ping_timeout_ms: interval_ms / 2, ..Settings::default() };
-        let mut cluster = Self { dir: tempfile::tempdir().unwrap(), supers: Vec::new(), settings };
-        cluster.start_new().await;
-        cluster
-    }
-
-    /// A group of `count` voters.
-    pub(super) async fn of(count: usize, interval_ms: u64) -> Self {
-        let mut cluster = Self::new(interval_ms).await;
-        while cluster.supers.len() < count {
-            cluster.start_new().await;
-            cluster.add(cluster.supers.len() - 1).await;
-        }
-        cluster
-    }
-
-    /// Starts another super: the first creates the cluster, the others wait.
-    async fn start_new(&mut self) {
-        let number = self.supers.len() as u8 + 1;
-        let name = format!("super-{number}");
-        let mut config = Config::in_memory(Role::Super, &name, &self.dir.path().join(&name));
-        config.settings = self.settings.clone();
-        config.configured_settings = vec![("round.interval_ms".into(), self.settings.interval_ms.to_string())];
-        config.supers = self.supers.iter().map(Super::at).collect();
-        let key = NodeKey::from_seed(&[number; 32]);
-        self.supers.push(Super { key, config, disks: Disks::memory(), node: None });
-        let at = self.supers.len() - 1;
-        self.start(at).await;
-        // A restarted super must listen on the same address.
-        let supernode = &mut self.supers[at];
-        supernode.config.grpc = supernode.node().grpc_address().unwrap();
-    }
-
-    pub(super) async fn start(&mut self, at: usize) {
-        let supernode = &mut self.supers[at];
-        let options = StartOptions {
-            disk: Some(supernode.disks.clone()),
-            key: Some(supernode.key.clone()),
-            ..StartOptions::default()
-        };
-        supernode.node = Some(crate::start(supernode.config.clone(), options).await.unwrap());
-    }
-
-    /// The config with which a super starts.
-    pub(super) fn config_mut(&mut self, at: usize) -> &mut Config {
-        &mut self.supers[at].config
-    }
-
-    pub(super) async fn kill(&mut self, at: usize) {
-        self.supers[at].node.take().unwrap().kill().await;
-    }
-
-    /// Adds a waiting super, and makes it a voter.
-    async fn add(&self, at: usize) {
-        let (key, address) = (self.supers[at].key.id(), self.supers[at].config.grpc.to_string());
-        let leader = self.leader().await;
-        leader.add(key, address).await.unwrap();
-        let promoted = timeout(HANG, async {
-            // The super has to catch up first.
-            while let Err(error) = leader.promote(key).await {
-                // On a busy machine, a super that has just answered may seem unreachable.
-                let temporary = ["later", "answer", "bring one back first"];
-                assert!(temporary.iter().any(|words| error.to_string().contains(words)), "{error}");
-                tokio::task::yield_now().await;
-            }
-        });
-        promoted.await.unwrap();
-    }
-
-    /// The leader's handle of the group.
-    pub(super) async fn leader(&self) -> Group {
-        let (_, group) = self.leading().await;
-        group
-    }
-
-    /// The index of the leader in `supers`, and its handle of the group.
-    pub(super) async fn leading(&self) -> (usize, Group) {
-        timeout(HANG, async {
-            loop {
-                for (at, supernode) in self.supers.iter().enumerate() {
-                    let Some(node) = &supernode.node else { continue };
-                    let group = group(node);
-                    if group.leadership().borrow().ready
-                        && group.leadership().borrow().leader == Some(supernode.key.id())
-                    {
-                        return (at, group);
-                    }
-                }
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        })
-        .await
-        .unwrap()
-    }
-
-    pub(super) async fn follower(&self, number: u8) -> Node {
-        let supers = self.supers.iter().map(Super::at).collect();
-        let name = format!("follower-{number}");
-        let dir = self.dir.path().join(&name);
-        let config = Config { supers, ..Config::in_memory(Role::Follower, &name, &dir) };
-        let key = Some(follower_key(number));
-        crate::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap()
-    }
-
-    pub(super) async fn followers(&self, count: u8) -> Vec<Node> {
-        let mut all = Vec::new();
-        for number in 0..count {
-            all.push(self.follower(number).await);
-        }
-        all
-    }
-
-    /// The running supers.
-    pub(super) fn supers(&self) -> Vec<&Node> {
-        self.supers.iter().filter_map(|supernode| supernode.node.as_ref()).collect()
-    }
-
-    /// The addresses of the supers.
-    pub(super) fn addresses(&self) -> Vec<PeerAddress> {
-        self.supers.iter().map(Super::at).collect()
-    }
-
-    pub(super) fn folder(&self, name: &str) -> std::path::PathBuf {
-        self.dir.path().join(name)
-    }
-
-    /// Stops all running supers.
-    pub(super) async fn stop(self) {
-        for supernode in self.supers {
-            if let Some(node) = supernode.node {
-                node.stop().await.unwrap();
-            }
-        }
-    }
-
-    /// Waits until `more` further rounds are settled on every running super.
-    async fn rounds(&self, more: u64) {
-        let running: Vec<Group> =
-            self.supers.iter().filter_map(|supernode| supernode.node.as_ref()).map(group).collect();
-        let goal = running.iter().map(|group| group.read(|state| state.meta.settled.0)).max().unwrap() + more;
-        for group in running {
-            let mut applied = group.applied();
-            timeout(HANG, applied.wait_for(|applied| applied.settled.0 >= goal)).await.unwrap().unwrap();
-        }
-    }
-}
-
-impl Super {
-    fn node(&self) -> &Node {
-        self.node.as_ref().unwrap()
-    }
-
-    fn at(&self) -> PeerAddress {
-        let at = self.config.grpc;
-        PeerAddress { key: Some(self.key.id()), host: at.ip().to_string(), port: at.port() }
-    }
-}
 
 /// Waits until a group's state meets a condition.
 async fn until(group: &Group, condition: impl Fn(&State) -> bool) {
@@ -293,7 +118,7 @@ async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
     let transferred = timeout(HANG, async {
         while cluster.leading().await.0 != 3 {
             let _may_fail_under_load = cluster.leader().await.transfer_leadership(Some(newest)).await;
-            tokio::task::yield_now().await;
+            tokio::time::sleep(POLL).await;
         }
     });
     transferred.await.unwrap();

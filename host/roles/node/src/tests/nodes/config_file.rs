@@ -1,291 +1,94 @@
-//! Tests how a config file changes policies: every slot and kind of change, at a start and a reload, alone and in a
-//! group. Each step edits all slots at once, so two clusters cover the whole table.
+//! Mixes edits, commands, rollbacks, reloads and restarts of real supers. The kernel's tests try many more seeds,
+//! and `tests/slow` tries every kind of edit in every slot.
 
-use std::collections::BTreeMap;
+use kernel::Operation;
+use kernel::base::random::Random;
+use kernel::operator::config_file::{FileKey, FileValue};
 
-use config::builtin;
-use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
-use kernel::{FeatureLevel, Operation};
-use server::Replica as _;
-use supernode::policy_manager::{FileAlerts, Obstacle, Waiting};
-
-use super::cluster::TestCluster;
-use super::records::{TestValidator, operate, start_cluster, stop_all};
 use super::*;
+use crate::tests::kit::config_file::{Trigger, digest, file_alerts, source};
 
-mod seeded;
+const SLOT: Slot = Slot::Reward;
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Edit {
-    Component,
-    Rebuild,
-    Config,
-    Invalid,
+async fn target(node: &Node) -> Option<Digest> {
+    while group(node).linearizable().await.is_err() {}
+    group(node).read(|state| state.slot(SLOT).row.target())
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Trigger {
-    Start,
-    Reload,
-}
-
-type Policies = BTreeMap<Slot, PolicySource>;
-
-/// A builtin of the slot, with a config that differs for each number.
-fn source(slot: Slot, number: u32) -> PolicySource {
-    let (name, config) = match slot {
-        Slot::Reward => ("reward-flat", json!({ "points_per_round": 10 + number })),
-        Slot::Ban => ("ban-strikes", json!({ "ban": 5, "ban_rounds": 60 + number, "suspend": 3, "warn": 2 })),
-        Slot::Signing => ("sign-basic", json!({ "max_bytes": 1000 + number })),
-        Slot::Check => ("check-http", json!({ "path": format!("/{number}") })),
-    };
-    PolicySource { component: Component::Builtin(name.into()), config: config.to_string() }
-}
-
-fn bytes(component: &Component) -> Vec<u8> {
-    match component {
-        Component::Builtin(name) => builtin::find(name).unwrap().component.to_vec(),
-        Component::File(path) => std::fs::read(path).unwrap(),
+/// Returns when the super has reported the file.
+async fn load(cluster: &mut TestCluster, at: usize, file: &PolicySource, trigger: Trigger) {
+    cluster.config_mut(at).policies.insert(SLOT, file.clone());
+    if trigger == Trigger::Start {
+        cluster.kill(at).await;
+        cluster.start(at).await;
     }
+    let config = cluster.config_mut(at).clone();
+    while reload_config(cluster.supers()[at], &config).await.is_err() {}
 }
 
-fn digest(source: &PolicySource) -> Digest {
-    Digest::of_policy(Digest::of(&bytes(&source.component)), Digest::of(source.config.as_bytes()))
-}
-
-fn file_alerts(node: &Node) -> FileAlerts {
-    node.context().part::<SuperPart>().unwrap().policies.file_alerts()
-}
-
-fn waiting(node: &Node) -> Vec<Waiting> {
-    file_alerts(node).waiting
-}
-
-/// Waits until the alerts of a super meet a condition. Each entry of the log checks it again.
-async fn until_alerts(node: &Node, what: &str, condition: impl Fn(&FileAlerts) -> bool) {
-    let mut applied = group(node).applied();
-    let met = timeout(HANG, async {
-        while !condition(&file_alerts(node)) {
-            applied.changed().await.unwrap();
-        }
-    });
-    assert!(met.await.is_ok(), "timeout while waiting for {what}: {:?}", file_alerts(node));
-}
-
-async fn until_waiting(node: &Node, what: &str, condition: impl Fn(&[Waiting]) -> bool) {
-    until_alerts(node, what, |alerts| condition(&alerts.waiting)).await;
-}
-
-struct Table {
-    cluster: TestCluster,
-    validator: TestValidator,
-    size: usize,
-    /// The last valid policies of the file.
-    policies: Policies,
-    edits: u32,
-    builds: u8,
-    approver: Option<NodeKey>,
-}
-
-impl Table {
-    async fn new(size: usize) -> Self {
-        let (cluster, mut validators) = start_cluster(size, 1).await;
-        until(cluster.supers()[0], "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
-        let policies = Slot::ALL.into_iter().map(|slot| (slot, source(slot, 0))).collect();
-        Self { cluster, validator: validators.remove(0), size, policies, edits: 0, builds: 0, approver: None }
+async fn run(size: usize, seed: u64) {
+    let (mut cluster, mut random) = (TestCluster::of(size, 500).await, Random::new(seed));
+    let (mut files, mut reached) = (vec![source(SLOT, 1)], vec![0; size]);
+    for at in 0..size {
+        until(cluster.supers()[at], "all seats", |state| (state.meta.seats.len() == size).then_some(())).await;
+        load(&mut cluster, at, &files[0], Trigger::Reload).await;
     }
-
-    fn first(&self) -> &Node {
-        self.cluster.supers()[0]
-    }
-
-    async fn targets(&self) -> Vec<Option<Digest>> {
-        let leader = self.cluster.leader().await;
-        leader.read(|state| Slot::ALL.into_iter().map(|slot| state.slot(slot).row.target()).collect())
-    }
-
-    /// Edits the policy of every slot.
-    fn edit(&mut self, edit: Edit) -> Policies {
-        self.edits += 1;
-        // Three builds in rotation make each policy a new one, and keep the number of compilations small.
-        self.builds = (self.builds + u8::from(matches!(edit, Edit::Component | Edit::Rebuild))) % 3;
-        let mut policies = self.policies.clone();
-        for (slot, policy) in &mut policies {
-            let fresh = source(*slot, self.edits);
-            // An empty custom section changes the digest and nothing else.
-            let build = [bytes(&fresh.component), vec![0, 2, 1, b'a' + self.builds]].concat();
-            let new_path = self.cluster.folder(&format!("{slot}-{}.wasm", self.edits));
-            let (path, content) = match (edit, &policy.component) {
-                (Edit::Config, _) => {
-                    policy.config = fresh.config;
-                    continue;
+    let (mut asked, mut settled_file) = (Some(digest(&files[0])), files[0].clone());
+    until(cluster.supers()[0], "the first edit", |state| (state.slot(SLOT).row.target() == asked).then_some(())).await;
+    for step in 0..24 {
+        let before = target(cluster.supers()[0]).await;
+        let (at, trigger) = (random.index(size), if random.below(3) == 0 { Trigger::Start } else { Trigger::Reload });
+        let policy = match random.below(5) {
+            0 => PolicySource { config: json!({ "unknown": step }).to_string(), ..source(SLOT, 0) },
+            1 | 2 => files[random.index(files.len())].clone(),
+            _ => source(SLOT, 2 + step),
+        };
+        match random.below(6) {
+            0 | 1 if files.last() != Some(&policy) => {
+                load(&mut cluster, 0, &policy, trigger).await;
+                // Undoing the edits that have not applied asks for no change.
+                asked = if policy == settled_file { before } else { Some(digest(&policy)) };
+                reached[0] = files.len();
+                files.push(policy);
+            }
+            2 => {
+                let chosen = source(SLOT, 100 + step);
+                swap(cluster.supers()[at], SLOT, &chosen).await.unwrap();
+                asked = Some(digest(&chosen));
+            }
+            3 => {
+                let rollback = testing::operate(Operation::Rollback(SLOT), "test", 0);
+                if cluster.leader().await.propose(rollback).await.unwrap().is_ok() {
+                    asked = target(cluster.supers()[0]).await;
                 }
-                (Edit::Component, _) => (new_path, build),
-                (Edit::Rebuild, Component::File(path)) => (path.clone(), build),
-                (Edit::Rebuild, Component::Builtin(_)) => panic!("only a file can be rebuilt"),
-                (Edit::Invalid, _) => (new_path, b"\0asm\x01\0\0\0".to_vec()),
-            };
-            std::fs::write(&path, content).unwrap();
-            policy.component = Component::File(path);
-        }
-        if edit != Edit::Invalid {
-            self.policies = policies.clone();
-        }
-        policies
-    }
-
-    /// Restarts the first super with these policies, or reloads all supers at once.
-    async fn load(&mut self, policies: &Policies, trigger: Trigger) {
-        self.cluster.config_mut(0).policies = policies.clone();
-        if trigger == Trigger::Start {
-            self.cluster.kill(0).await;
-            return self.cluster.start(0).await;
-        }
-        let config = self.cluster.config_mut(0).clone();
-        let contexts: Vec<_> = self.cluster.supers().into_iter().map(|node| node.context()).collect();
-        let reloads = contexts.iter().map(|context| context.part::<SuperPart>().unwrap().reload(&config));
-        futures_util::future::join_all(reloads).await;
-        while group(self.first()).linearizable().await.is_err() {}
-    }
-
-    async fn require_approvals(&mut self) {
-        // The new list would cancel scheduled policies, because they lack approvals.
-        let is_idle = |state: &State| Slot::ALL.into_iter().all(|slot| state.slot(slot).row.scheduled.is_none());
-        until(self.first(), "the scheduled policies", |state| is_idle(state).then_some(())).await;
-        let key = follower_key(9);
-        let list = json!({ "version": 1, "threshold": 1, "keys": [{ "name": "ada", "key": key.id().to_string() }] });
-        let proof = sign(&group(self.first()), APPROVERS_TYPE, list, &[&key]);
-        operate(&self.cluster, Operation::SetApprovers(proof)).await;
-        self.approver = Some(key);
-    }
-
-    async fn stop_validator(&mut self) {
-        self.validator.node.take().unwrap().kill().await;
-    }
-
-    async fn until_applied(&self, policies: &Policies, what: &str) {
-        let digests: Vec<_> = policies.iter().map(|(slot, source)| (*slot, Some(digest(source)))).collect();
-        for node in self.cluster.supers() {
-            until(node, what, |state| {
-                digests.iter().all(|(slot, new)| state.slot(*slot).row.target() == *new).then_some(())
-            })
-            .await;
-            until_waiting(node, what, <[Waiting]>::is_empty).await;
-        }
-    }
-
-    /// With an approver, each change waits for the approval, and then for the stopped validator.
-    async fn run_edits(&mut self, trigger: Trigger) {
-        for edit in [Edit::Component, Edit::Rebuild, Edit::Config, Edit::Invalid] {
-            let cell = format!("{edit:?} at a {trigger:?} of {} supers, edit {}", self.size, self.edits);
-            let applies = edit != Edit::Invalid;
-            let approver = self.approver.clone().filter(|_| applies);
-            if approver.is_some() {
-                self.stop_validator().await;
             }
-            let (before, policies) = (self.targets().await, self.edit(edit));
-            self.load(&policies, trigger).await;
-            if !applies {
-                let names_all = |alert: &api::view::Alert| alert.summary.matches("is rejected:").count() == 4;
-                until_alerts(self.first(), &cell, |alerts| alerts.not_applied.as_ref().is_some_and(names_all)).await;
-                assert_eq!((self.targets().await, waiting(self.first())), (before, vec![]), "{cell}");
-                continue;
+            _ => {
+                reached[at] += random.index(files.len() - reached[at]);
+                load(&mut cluster, at, &files[reached[at]], trigger).await;
             }
-            if let Some(approver) = approver {
-                let lacks_approval = |change: &Waiting| matches!(change.obstacle, Obstacle::Approvers { .. });
-                until_waiting(self.first(), &cell, |all| all.len() == 4 && all.iter().all(lacks_approval)).await;
-                assert_eq!(self.targets().await, before, "{cell}");
-                let leader = self.cluster.leader().await;
-                for (slot, source) in &policies {
-                    let payload = json!({ "slot": slot.name(), "policy": digest(source).to_string() });
-                    leader.propose(signed(&leader, APPROVAL_TYPE, payload, &[&approver])).await.unwrap().unwrap();
-                }
-                let obstacle = Obstacle::Validators { ready: 0, needed: 1 };
-                let expected = [Waiting { slot: Slot::Signing, policy: digest(&policies[&Slot::Signing]), obstacle }];
-                until_waiting(self.first(), &cell, |all| all == expected).await;
-                self.validator.start().await;
-            }
-            self.until_applied(&policies, &cell).await;
+        }
+        let (node, what) = (cluster.supers()[0], format!("step {step} on {size} supers"));
+        target(node).await;
+        let valid = files.iter().filter(|file| !file.config.contains("unknown")).map(digest).map(FileValue::Policy);
+        let is_done = |state: &State| !valid.clone().any(|file| state.is_pending_edit(&FileKey::Policy(SLOT), &file));
+        until(node, &what, |state| is_done(state).then_some(())).await;
+        let now = target(node).await;
+        assert!(now == asked || now == before && file_alerts(node).alerts().count() == 1, "{what}");
+        if now == asked {
+            settled_file = files[reached[0]].clone();
         }
     }
-
-    async fn stage_signing(&self, number: u32) -> Digest {
-        let (source, context) = (source(Slot::Signing, number), self.first().context());
-        let manager = &context.part::<SuperPart>().unwrap().policies;
-        let component = bytes(&source.component).into();
-        let staged = manager.stage_candidate(Slot::Signing, component, &source.config, AuthMethod::Socket, None);
-        staged.await.unwrap().unwrap().policy
-    }
-
-    /// Lets rounds pass, so that the present candidates are displaced before later ones.
-    async fn age_candidates(&self) {
-        let last = group(self.first()).read(|state| state.meta.settled.plus(3));
-        until(self.first(), "more rounds", |state| (state.meta.settled >= last).then_some(())).await;
-    }
-
-    /// Reloads a file with another signing policy, and returns the policies that wait then.
-    async fn reload_signing(&mut self, source: PolicySource) -> Vec<Digest> {
-        self.policies.insert(Slot::Signing, source);
-        self.load(&self.policies.clone(), Trigger::Reload).await;
-        until_alerts(self.first(), "the staging", |alerts| alerts.not_applied.is_none()).await;
-        waiting(self.first()).iter().map(|change| change.policy).collect()
-    }
-
-    /// Interrupts a signing policy that waits for the stopped validator.
-    async fn run_interruptions(&mut self) {
-        let original = self.policies[&Slot::Signing].clone();
-        self.age_candidates().await;
-        let chosen = self.stage_signing(100).await;
-        until(self.first(), "the validator", |state| state.policies[&chosen].ready_validators.first().copied()).await;
-        self.stop_validator().await;
-        let [first, second, third] = [101, 102, 103].map(|number| source(Slot::Signing, number));
-        assert_eq!(self.reload_signing(first.clone()).await, [digest(&first)]);
-        assert_eq!(self.reload_signing(original).await, [], "the edit was taken back");
-        assert_eq!(self.reload_signing(first.clone()).await, [digest(&first)]);
-        assert_eq!(self.reload_signing(second.clone()).await, [digest(&second)], "the second edit replaces the first");
-
-        operate(&self.cluster, Operation::Activate { slot: Slot::Signing, policy: chosen, round: None }).await;
-        for node in self.cluster.supers() {
-            until_waiting(node, "the end of the change", <[Waiting]>::is_empty).await;
-        }
-        assert_eq!(self.reload_signing(second).await, [], "the operator's choice stays");
-        self.load(&self.policies.clone(), Trigger::Start).await;
-        while group(self.first()).linearizable().await.is_err() {}
-        assert_eq!(waiting(self.first()), [], "the operator's choice stays after a restart");
-
-        assert_eq!(self.reload_signing(third.clone()).await, [digest(&third)]);
-        self.age_candidates().await;
-        for number in 104..108 {
-            self.stage_signing(number).await;
-        }
-        self.validator.start().await;
-        self.until_applied(&self.policies, "the displaced candidate").await;
-    }
-
-    async fn stop(self) {
-        stop_all(self.cluster, vec![self.validator], Vec::new()).await;
-    }
+    let last = target(cluster.supers()[0]).await;
+    until(cluster.supers()[0], "the activation", |state| (state.slot(SLOT).row.active == last).then_some(())).await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_super_applies_every_edit_at_a_start_and_at_a_reload() {
-    let mut table = Table::new(1).await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_edits(Trigger::Start).await;
-    table.run_interruptions().await;
-    table.require_approvals().await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_edits(Trigger::Start).await;
-    table.stop().await;
+async fn one_super_runs_what_was_asked_for_last_or_raises_an_alert() {
+    run(1, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_applies_every_edit_at_a_start_and_at_a_reload() {
-    let mut table = Table::new(3).await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_interruptions().await;
-    table.require_approvals().await;
-    table.run_edits(Trigger::Reload).await;
-    table.run_edits(Trigger::Start).await;
-    table.stop().await;
+async fn three_supers_run_what_was_asked_for_last_or_raise_an_alert() {
+    run(3, 2).await;
 }

@@ -1,172 +1,28 @@
 //! Tests users' records in whole nodes: a follower accepts them, supers order them, a quorum signs them, and all nodes
 //! store them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use ::records::RecordsPart;
 use api::directory::Directory;
-use api::header::{Header, random_nonce};
 use follower::FollowerPart;
 use http_body_util::BodyExt as _;
 use kernel::Operation;
-use kernel::base::envelope::RECORD_TYPE;
 use kernel::records::certificate::Verdict;
-use kernel::records::order::OrderResult;
-use kernel::records::record::Record;
-use kernel::records::validators::Validator;
-use net::cluster_time::system_time_ms;
 use serde_json::Value;
 use store::Disk;
-use tokio::sync::watch;
-use validator::ValidatorPart;
-use validator::signer::ValidatorFaults;
-use wire::records::{RecordWithProof, record_with_proof};
-use wire::rejection::RejectionCode;
 
-use super::cluster::TestCluster;
 use super::*;
+use crate::tests::kit::cluster::operate;
+use crate::tests::kit::records::{
+    TestValidator, part, start_cluster, stop_all, submit, wait_for_value, wait_until_attached, wait_until_stored,
+};
 
 mod closed;
 mod description;
 mod disks;
 mod idempotency;
 mod unsealed;
-
-/// A validator's key, config and disk, which outlive its node.
-pub(super) struct TestValidator {
-    key: NodeKey,
-    config: Config,
-    disk: Disk,
-    faults: Arc<ValidatorFaults>,
-    pub(super) node: Option<Node>,
-}
-
-impl TestValidator {
-    /// Starts a validator with storage in memory, and adds it to the set.
-    async fn start_new(number: u8, cluster: &TestCluster) -> Self {
-        Self::start_on(number, cluster, Disk::memory()).await
-    }
-
-    async fn start_on(number: u8, cluster: &TestCluster, disk: Disk) -> Self {
-        let name = format!("validator-{number}");
-        let mut config = Config::in_memory(Role::Validator, &name, &cluster.folder(&name));
-        config.supers = cluster.addresses();
-        let key = NodeKey::from_seed(&[200 + number; 32]);
-        let mut validator = Self { key, config, disk, faults: Arc::default(), node: None };
-        validator.start().await;
-        validator.config.grpc = validator.node().grpc_address().unwrap();
-        let address = validator.config.grpc.to_string();
-        let entry = Validator { node: validator.key.id(), name, address, has_connected: false };
-        operate(cluster, Operation::AddValidator(entry)).await;
-        validator
-    }
-
-    pub(super) async fn start(&mut self) {
-        let options = StartOptions {
-            key: Some(self.key.clone()),
-            records: Some(self.disk.clone()),
-            validator_faults: Arc::clone(&self.faults),
-            ..StartOptions::default()
-        };
-        self.node = Some(timeout(HANG, crate::start(self.config.clone(), options)).await.unwrap().unwrap());
-    }
-
-    fn node(&self) -> &Node {
-        self.node.as_ref().unwrap()
-    }
-}
-
-pub(super) async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
-    let leader = cluster.leader().await;
-    leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap()
-}
-
-/// Starts supers and validators, and waits until each validator is connected to all supers.
-pub(super) async fn start_cluster(supers: usize, validators: u8) -> (TestCluster, Vec<TestValidator>) {
-    let cluster = TestCluster::of(supers, 500).await;
-    let mut all = Vec::new();
-    for number in 1..=validators {
-        all.push(TestValidator::start_new(number, &cluster).await);
-    }
-    for validator in &all {
-        wait_until_attached(validator, supers).await;
-    }
-    (cluster, all)
-}
-
-/// Waits until a validator is connected to this number of supers, one of which is the leader.
-async fn wait_until_attached(validator: &TestValidator, supers: usize) {
-    let mut view = validator.node().context().part::<ValidatorPart>().unwrap().view.clone();
-    timeout(HANG, view.wait_for(|view| view.supers.len() >= supers && view.leader.is_some())).await.unwrap().unwrap();
-}
-
-fn part(node: &Node) -> RecordsPart {
-    crate::records_of(&node.context()).unwrap().clone()
-}
-
-async fn wait_for_value<T: Clone>(mut value: watch::Receiver<Option<T>>) -> T {
-    timeout(HANG, value.wait_for(Option::is_some)).await.unwrap().unwrap().clone().unwrap()
-}
-
-/// Submits a record that a user signed.
-async fn submit(node: &Node, body: &str) -> (Digest, u64) {
-    let part = part(node);
-    let cluster = wait_for_value(part.cluster.clone()).await;
-    let author = NodeKey::from_seed(&[50; 32]);
-    let header =
-        Header { cluster: cluster.to_string(), nonce: random_nonce().unwrap(), expires_ms: system_time_ms() + 60_000 };
-    let payload = header.payload(body.as_bytes());
-    let signature = author.sign(RECORD_TYPE, &payload);
-    let record = Record::new(author.id(), payload, Some(signature));
-    let digest = record.digest();
-    // A client repeats a record whose outcome is unknown. The cluster orders it only once.
-    let answer = timeout(HANG, async {
-        loop {
-            match part.ingress.submit(record.clone()).await {
-                Err(rejection) if matches!(rejection.code, RejectionCode::OutcomeUnknown) => {}
-                answer => return answer.unwrap(),
-            }
-        }
-    });
-    match answer.await.unwrap() {
-        OrderResult::At { sequence, .. } => (digest, sequence),
-        OrderResult::Refused(reject) => panic!("{reject:?}"),
-    }
-}
-
-/// Waits until a node has stored a record, and checks its proof.
-async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
-    let part = part(node);
-    let store = wait_for_value(part.store.clone()).await;
-    let mut sealed = part.feed.complete_to();
-    let record = timeout(HANG, async {
-        loop {
-            sealed.mark_unchanged();
-            if let Some((batch, index)) = store.by_digest(&digest).unwrap() {
-                return record_with_proof(&batch, index).unwrap();
-            }
-            sealed.changed().await.unwrap();
-        }
-    });
-    let Ok(record) = record.await else { panic!("{} did not store {digest}", node.context().name) };
-    record.proof.check(digest).unwrap();
-    let directory = part.directory.borrow().clone();
-    if let Some((set, quorum)) = directory.and_then(|d| d.set_of(record.proof.certificate.attestation.set_version)) {
-        record.proof.certificate.check(&set, quorum).unwrap();
-    }
-    record
-}
-
-pub(super) async fn stop_all(cluster: TestCluster, validators: Vec<TestValidator>, others: Vec<Node>) {
-    end(others).await;
-    for validator in validators {
-        if let Some(node) = validator.node {
-            node.stop().await.unwrap();
-        }
-    }
-    cluster.stop().await;
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_is_signed_by_a_quorum_and_stored_by_every_node() {
@@ -346,45 +202,6 @@ async fn a_new_follower_joins_through_a_bootstrap_node_and_then_works_without_it
     let start = Box::pin(crate::start(config, options));
     assert!(timeout(Duration::from_secs(2), start).await.is_err(), "it waits for its own cluster");
     stop_all(cluster, validators, vec![newcomer]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
-    let (mut cluster, mut validators) = start_cluster(3, 4).await;
-    let steady = cluster.follower(1).await;
-    wait_until_stored(&steady, submit(&steady, "before").await.0).await;
-    let mut all = Vec::new();
-    for kill in 0..8 {
-        for number in 0..3 {
-            all.push(submit(&steady, &format!("{kill} {number}")).await);
-        }
-        if kill % 2 == 0 {
-            let validator = &mut validators[kill / 2];
-            validator.node.take().unwrap().kill().await;
-            all.push(submit(&steady, &format!("{kill} while it is dead")).await);
-            validator.start().await;
-            wait_until_attached(validator, 3).await;
-        } else {
-            let (at, _) = cluster.leading().await;
-            cluster.kill(at).await;
-            all.push(submit(&steady, &format!("{kill} while it is dead")).await);
-            cluster.start(at).await;
-        }
-    }
-    let mut by_sequence = BTreeMap::new();
-    for (digest, sequence) in &all {
-        assert_eq!(by_sequence.insert(*sequence, *digest), None, "two records have one number");
-        for node in validators.iter().map(TestValidator::node).chain([&steady]) {
-            assert_eq!(wait_until_stored(node, *digest).await.proof.sequence(), *sequence);
-        }
-    }
-    // A node that has stored all batches up to the last one has every record.
-    let leader = cluster.leader().await;
-    let ordered = leader.read(|state| state.meta.records.sequence);
-    assert_eq!(ordered, all.len() as u64 + 1);
-    let store = wait_for_value(part(&steady).store.clone()).await;
-    assert_eq!(store.totals().unwrap().records, ordered);
-    stop_all(cluster, validators, vec![steady]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,14 +14,9 @@ use net::known_peers::KnownPeers;
 use store::{Backup, Disk, SpoolLocation, Store};
 use supernode::SuperPart;
 
-use super::cluster::TestCluster;
 use super::*;
 use crate::audit::{AuditError, AuditResult};
-
-async fn operate(cluster: &TestCluster, operation: Operation) {
-    let leader = cluster.leader().await;
-    leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap();
-}
+use crate::tests::kit::cluster::operate;
 
 /// A cluster with a statement in every round, and a follower that has earned points.
 pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {

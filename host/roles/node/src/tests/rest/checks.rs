@@ -29,10 +29,11 @@ impl Rig {
     /// Six followers that serve on port 80 of their own addresses, and have passed.
     pub(super) async fn with_services(mode: &str, options: RigOptions) -> Self {
         let mut rig = Self::with_options(&Disks::memory(), options).await.with_followers(6).await;
-        for node in (1..=6).map(|n| key(n).id()) {
+        let joins = (1..=6).map(|n| key(n).id()).map(|node| {
             let join = rig.group.read(|state| state.members[&node].join(node, 0));
-            rig.propose(Command::Join(Join { service: Service::new(80, "/debian", "").ok(), ..join })).await;
-        }
+            Command::Join(Join { service: Service::new(80, "/debian", "").ok(), ..join })
+        });
+        rig.propose_all(joins.collect()).await;
         rig.install_check("6 h").await;
         rig.set_mode(mode).await;
         rig.settle_checks(&[]).await;

@@ -9,7 +9,6 @@ use serde_json::json;
 
 use super::rig::{Rig, ask, column, follower, key};
 
-/// One field of each item of a list.
 #[tokio::test]
 async fn every_file_of_the_console_is_served_with_a_tag_and_a_strict_policy() {
     let router = follower(FollowerView::default());
@@ -17,18 +16,13 @@ async fn every_file_of_the_console_is_served_with_a_tag_and_a_strict_policy() {
         ask(&router, Request::get(path).header("if-none-match", tag).body(Body::empty()).unwrap())
     };
     let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../http/rest/assets");
-    let (mut paths, mut routes) = (vec![assets.join("console")], vec!["/".to_owned()]);
-    while let Some(path) = paths.pop() {
-        if path.is_dir() {
-            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|ending| ending == "js" || ending == "css" || ending == "svg") {
-            routes.push(format!("/{}", path.strip_prefix(&assets).unwrap().display()));
-        }
-    }
+    let files = [".js", ".css", ".svg"].map(|suffix| test_support::files(&assets.join("console"), suffix)).concat();
+    let mut routes = vec!["/".to_owned()];
+    routes.extend(files.iter().map(|file| format!("/{}", file.strip_prefix(&assets).unwrap().display())));
     assert!(routes.contains(&"/console/lib/api.js".to_owned()));
     for route in routes {
         let answer = get(&route, "\"old\"").await;
-        assert_eq!(answer.status, StatusCode::OK, "add {route} to FILES in rest/console.rs");
+        assert_eq!(answer.status, StatusCode::OK, "add {route} to FILES in http/rest/src/console.rs");
         let policy = answer.headers["content-security-policy"].to_str().unwrap();
         assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"), "{policy}");
         let again = get(&route, answer.headers["etag"].to_str().unwrap()).await;

@@ -180,26 +180,37 @@ impl Rig {
         let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
         let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
         if is_created {
-            rig.raise_level(level).await;
+            let mut commands = vec![testing::raise_level(level, rig.group.now_ms())];
             for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
-                rig.install(slot, "{\"level\":3}", description()).await;
+                commands.extend(rig.installation(slot, "{\"level\":3}", description()));
             }
+            rig.propose_all(commands).await;
         }
         rig
     }
 
     /// Stages and activates a policy whose component cannot run.
     pub async fn install(&self, slot: Slot, config: &str, description: Description) {
+        self.propose_all(self.installation(slot, config, description)).await;
+    }
+
+    fn installation(&self, slot: Slot, config: &str, description: Description) -> Vec<Command> {
         let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description);
         let upload = PolicyUpload { config: config.into(), by: AuthMethod::File, ..upload };
-        for command in upload.staging(&[0], self.group.now_ms()) {
-            self.propose(command).await;
-        }
-        self.decide(upload.activation()).await;
+        let mut commands = upload.staging(&[0], self.group.now_ms());
+        commands.push(self.decision(upload.activation()));
+        commands
     }
 
     pub async fn propose(&self, command: Command) -> Reply {
         self.group.propose(command).await.unwrap().unwrap()
+    }
+
+    /// Proposes commands with one write to the log, which costs far more than a command.
+    pub async fn propose_all(&self, commands: Vec<Command>) {
+        for result in self.group.propose_many(commands).await {
+            result.unwrap().unwrap();
+        }
     }
 
     pub async fn raise_level(&self, level: FeatureLevel) {
@@ -207,15 +218,17 @@ impl Rig {
     }
 
     pub async fn decide(&self, operation: Operation) -> Reply {
+        self.propose(self.decision(operation)).await
+    }
+
+    fn decision(&self, operation: Operation) -> Command {
         let decision = testing::decision(operation, "test", self.group.now_ms());
-        self.propose(Command::Operate(Operate { by: AuthMethod::Console, ..decision })).await
+        Command::Operate(Operate { by: AuthMethod::Console, ..decision })
     }
 
     /// Lets followers 1 to `count` join and enter the queue, in round 1.
     pub async fn with_followers(mut self, count: u8) -> Self {
-        for n in 1..=count {
-            self.join(n, None).await.unwrap();
-        }
+        self.propose_all((1..=count).map(|n| Command::Join(self.join_of(n))).collect()).await;
         self.settle(&[]).await;
         self
     }

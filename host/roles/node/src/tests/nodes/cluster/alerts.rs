@@ -5,19 +5,19 @@ use supernode::SuperPart;
 
 use super::*;
 
-/// Waits until a super has an alert, whatever others a busy machine causes.
-pub(super) async fn wait_for_alert(node: &Node, code: &str) -> Alert {
+/// Waits until a super has an alert that meets a condition, whatever others a busy machine causes.
+pub(super) async fn wait_for_alert(node: &Node, condition: impl Fn(&Alert) -> bool) -> Alert {
     let context = node.context();
     let alerts = &context.part::<SuperPart>().unwrap().alerts;
     let found = timeout(HANG, async {
         loop {
-            if let Some(alert) = alerts.firing().into_iter().find(|alert| alert.code == code) {
+            if let Some(alert) = alerts.firing().into_iter().find(&condition) {
                 return alert;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     });
-    found.await.unwrap()
+    found.await.unwrap_or_else(|_| panic!("the expected alert is not among {:?}", alerts.firing()))
 }
 
 /// Waits until a super has exactly these alerts, apart from those that a busy machine causes.

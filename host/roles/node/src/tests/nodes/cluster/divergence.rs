@@ -99,7 +99,7 @@ async fn a_wrong_super_stays_excluded_until_it_is_replaced() {
     let removed = timeout(HANG, async {
         while cluster.leader().await.has_member(&key) {
             let _may_fail_under_load = cluster.leader().await.remove(key).await;
-            tokio::task::yield_now().await;
+            tokio::time::sleep(POLL).await;
         }
     });
     removed.await.unwrap();

@@ -34,9 +34,10 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
         group.read(|state| {
             assert_eq!((state.wallets[&owner.id()].balance.0, state.wallets.get(&thief)), (5, None));
         });
-        let alert = alerts::wait_for_alert(node, "forged_command").await;
+        // Alerts are evaluated at intervals, so the first one may count fewer requests.
         let start = format!("the super {} has proposed 3 requests without", planted.config.name);
-        assert!(alert.summary.starts_with(&start) && alert.hint.contains(&format!("remove {thief}")), "{alert:?}");
+        let alert = alerts::wait_for_alert(node, |alert| alert.summary.starts_with(&start)).await;
+        assert!(alert.code == "forged_command" && alert.hint.contains(&format!("remove {thief}")), "{alert:?}");
         let metrics = http::open(node, "/metrics").await.into_body().collect().await.unwrap().to_bytes();
         let series =
             |of: &Super| format!("pingward_forged_commands{{node=\"{}\",name=\"{}\"}}", of.key.id(), of.config.name);

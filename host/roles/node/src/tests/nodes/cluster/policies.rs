@@ -74,10 +74,9 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
     let restarted = group(cluster.supers[dies].node());
     until(&restarted, |state| is_active(state, policy)).await;
     assert!(cluster.supers[dies].node().context().part::<SuperPart>().unwrap().policies.prepared(&policy).is_some());
-    cluster.rounds(2).await;
 
     // Each round was decided by one policy, the same on all supers.
-    let last = leader.read(|state| state.meta.settled);
+    let last = cluster.rounds(2).await;
     for supernode in &cluster.supers {
         let store = supernode.node().context().part::<SuperPart>().unwrap().store.clone();
         for number in 1..=last.0 {
@@ -102,7 +101,7 @@ async fn a_super_that_was_dead_during_a_policy_change_compiles_the_policy_at_its
             {
                 return statuses;
             }
-            tokio::time::sleep(Duration::from_millis(5)).await;
+            tokio::time::sleep(POLL).await;
         }
     });
     let shadows = shadows.await.unwrap();
@@ -174,9 +173,8 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
     let leader = cluster.leader().await;
     until(&leader, |state| is_active(state, before) && state.slot(Slot::Ban).row.scheduled.is_none()).await;
     cluster.start(dies).await;
-    cluster.rounds(2).await;
 
-    let last = leader.read(|state| state.meta.settled.0);
+    let last = cluster.rounds(2).await.0;
     let records: Vec<_> = cluster
         .supers
         .iter()
@@ -212,11 +210,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let (at, _) = cluster.leading().await;
     let context = cluster.supers[at].node().context().clone();
     let mut events = context.events.subscribe(Start::Now, &EventKind::ALL).unwrap();
-    for (number, member) in cluster.supers.iter().enumerate() {
-        // The others must not reach their time limit, however busy this machine is.
-        let deadline_ms = if number == at { 1 } else { 60_000 };
-        member.node().context().part::<SuperPart>().unwrap().policies.set_deadline_ms(deadline_ms);
-    }
+    context.part::<SuperPart>().unwrap().policies.set_deadline_ms(1);
     let (slow, from) = activate_misbehaving(&cluster, "slow").await;
 
     // After the third fault in a row, an event notifies the operator.

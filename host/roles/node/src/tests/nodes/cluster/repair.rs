@@ -27,6 +27,7 @@ async fn run_command(node: &Node, command: &str) -> Value {
             return answer.json();
         }
         assert!(["not_caught_up", "unreachable", "quorum"].contains(&answer.code().as_str()), "{}", answer.text);
+        tokio::time::sleep(POLL).await;
     }
 }
 
@@ -37,7 +38,7 @@ async fn after_the_advice_for_a_lost_disk_the_group_survives_another_failure() {
     cluster.supers[2].disks = Disks::memory();
     cluster.start(2).await;
     let (leader, _) = cluster.leading().await;
-    alerts::wait_for_alert(cluster.supers[leader].node(), "super_silent").await;
+    alerts::wait_for_alert(cluster.supers[leader].node(), |alert| alert.code == "super_silent").await;
 
     let lost = &cluster.supers[2];
     let advice = supernode::empty_super_advice(lost.key.id(), &lost.config.grpc.to_string());
