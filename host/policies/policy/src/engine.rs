@@ -22,7 +22,7 @@ use wasmtime::{InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig, Wa
 
 use crate::cache::Cache;
 use crate::compile::child::{self, panic_message};
-use crate::compile::{CompileError, Compiler};
+use crate::compile::{Child, CompileError, Compiler};
 use crate::sandbox::{
     EVALUATIONS, EvaluationGate, INSTANCES, MEMORIES, RESIDENT_BYTES, STACK_BYTES, TABLE_ELEMENTS, TABLES,
 };
@@ -159,9 +159,7 @@ impl Engine {
         let options = &self.inner.options;
         let code = match &options.compiler {
             _ if options.trusted.contains(&bytes) => self.trusted_code(digest, bytes)?,
-            Compiler::Child(child) => {
-                child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small })?
-            }
+            Compiler::Child(child) => self.compile_in_child(child, bytes)?,
             Compiler::InProcess => self.compile_in_process(bytes)?,
         };
         let component = self.load_machine_code(&code).map_err(|error| CompileError::Refused(format!("{error:#}")))?;
@@ -178,6 +176,14 @@ impl Engine {
             Entry::Occupied(code) => Ok(code.get().clone()),
             Entry::Vacant(place) => Ok(place.insert(self.compile_in_process(bytes)?).clone()),
         }
+    }
+
+    fn compile_in_child(&self, child: &Child, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {
+        let compile = || child.compile(bytes, if self.inner.pooled { Reservation::Full } else { Reservation::Small });
+        #[cfg(debug_assertions)]
+        return crate::test_cache::get_or_compile_in_child(bytes, &self.inner.fingerprint, child, compile);
+        #[cfg(not(debug_assertions))]
+        compile()
     }
 
     fn compile_in_process(&self, bytes: &[u8]) -> Result<Vec<u8>, CompileError> {

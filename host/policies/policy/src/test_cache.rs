@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use kernel::Digest;
 
 use crate::cache::Cache;
-use crate::compile::CompileError;
+use crate::compile::{Child, CompileError};
 use crate::engine::Fingerprint;
 
 /// The environment variable that names the folder. `.cargo/config.toml` sets it.
@@ -36,4 +36,16 @@ pub(crate) fn get_or_compile(
         Some(code) => Ok(code),
         None => compile().inspect(|code| cache.put(digest, engine, code)),
     }
+}
+
+/// Like [`get_or_compile`], but only for the same build of the same child with the same limits. So the cache cannot hide
+/// a child that fails.
+pub(crate) fn get_or_compile_in_child(
+    bytes: &[u8],
+    engine: &Fingerprint,
+    child: &Child,
+    compile: impl FnOnce() -> Result<Vec<u8>, CompileError>,
+) -> Result<Vec<u8>, CompileError> {
+    let built = fs::metadata(&child.program).and_then(|program| program.modified()).ok();
+    get_or_compile(bytes, &Digest::of(format!("{engine:?} {child:?} {built:?}").as_bytes()).0, compile)
 }
