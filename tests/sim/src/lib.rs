@@ -191,6 +191,13 @@ pub struct Options {
     pub without: Option<ExcuseKind>,
 }
 
+impl Options {
+    /// A script with this many followers and supers. A small cluster runs faster.
+    pub fn scripted(script: Script, members: usize, supers: u8) -> Self {
+        Self { scenario: Scenario::Scripted(script), members, supers, ..Self::default() }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct RunResult {
     pub seed: u64,
