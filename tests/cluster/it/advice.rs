@@ -10,7 +10,8 @@ use serde_json::Value;
 
 /// A node is warned soon, and stays so for the rest of a test.
 const ONLY_WARNINGS: &str = "[policy.ban]\nconfig = { warn = 2, suspend = 5000, ban = 5001 }\n";
-const HOOK: &str = "[notify]\ncommand = [\"tee\", \"-a\", \"seen\"]\n";
+/// On a busy machine, an alert could otherwise share a delivery with these kinds, and determine its text.
+const HOOK: &str = "[notify]\nkinds = [\"warned\", \"banned\"]\ncommand = [\"tee\", \"-a\", \"seen\"]\n";
 
 /// Waits until the hook in `folder` has received a notification of this kind. Returns its delivery and itself.
 fn wait_for_notification(folder: &Path, kind: &str) -> (Value, Value) {

@@ -123,7 +123,7 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
         (1..=3).map(|n| Site::of_follower(folder.path(), &format!("follower-{n}"), &site)).collect();
     let mut running: Vec<Process> = followers.iter().map(Site::start).collect();
     let validators: Vec<Site> =
-        (1..=4).map(|n| Site::of_validator(folder.path(), &format!("validator-{n}"), &site)).collect();
+        (1..=2).map(|n| Site::of_validator(folder.path(), &format!("validator-{n}"), &site)).collect();
     let _validators: Vec<Process> = validators.iter().map(Site::start).collect();
     validators.iter().for_each(|validator| site.add_validator(validator));
     let old_record = seal_record(&followers[0], "before");

@@ -101,9 +101,8 @@ fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
 #[test]
 fn regular_shutdown_and_return_cause_no_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, POLICY);
+    let (site, _super) = start_super(folder.path(), POLICY);
     let leaver = Site::of_follower(folder.path(), "leaver", &site);
-    let _super = site.start();
     let process = leaver.start();
     wait_until_paid(&site.api, "leaver");
     let (status, printed) = process.stop();

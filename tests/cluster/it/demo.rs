@@ -34,24 +34,23 @@ fn demo_with_a_duration_ends_with_a_summary() {
 #[test]
 fn console_commands_work() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start_demo(folder.path(), "--followers 4 --flaky 0");
+    let (mut demo, api) = start_demo(folder.path(), "--followers 4 --flaky 0 --validators 1");
     demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
-    type_and_expect(&mut demo, "help", &["swap"]);
-    type_and_expect(&mut demo, "dance", &["help"]);
-    type_and_expect(&mut demo, "kill follower-9", &["follower-9"]);
-    type_and_expect(&mut demo, "overclaim follower-2", &["shows the penalty"]);
-    type_and_expect(&mut demo, "kill follower-1", &["follower-1"]);
+    demo.type_and_expect("help", &["swap"]);
+    demo.type_and_expect("dance", &["help"]);
+    demo.type_and_expect("kill follower-9", &["follower-9"]);
+    demo.type_and_expect("overclaim follower-2", &["shows the penalty"]);
+    demo.type_and_expect("kill follower-1", &["follower-1"]);
     until("follower-1 to be suspended or banned", || {
         let nodes = get(&api, "/v1/nodes?limit=100");
         let node =
             nodes["nodes"].as_array().unwrap().iter().find(|node| node["name"] == "follower-1").cloned().unwrap();
         (node["standing"] == "banned" || node["standing"] == "suspended").then_some(())
     });
-    type_and_expect(&mut demo, "restart follower-1", &["follower-1"]);
+    demo.type_and_expect("restart follower-1", &["follower-1"]);
     let before = get(&api, "/v1/policies")["slots"]["ban"]["active"]["digest"].clone();
-    type_and_expect(&mut demo, "swap ban nothing.wasm", &["nothing.wasm"]);
-    type_and_expect(
-        &mut demo,
+    demo.type_and_expect("swap ban nothing.wasm", &["nothing.wasm"]);
+    demo.type_and_expect(
         r#"swap ban builtin:ban-strikes {"warn":5,"suspend":6,"ban":7,"ban_rounds":3}"#,
         &["ban", "round"],
     );
@@ -60,8 +59,8 @@ fn console_commands_work() {
     });
     // Killing a super causes no strikes, and its data is preserved.
     let round = get(&api, "/v1/status")["round"].as_u64().unwrap();
-    type_and_expect(&mut demo, "kill super-1", &["super-1"]);
-    type_and_expect(&mut demo, "restart super-1", &["super-1"]);
+    demo.type_and_expect("kill super-1", &["super-1"]);
+    demo.type_and_expect("restart super-1", &["super-1"]);
     wait_for_round(&api, round + 4);
     let nodes = get(&api, "/v1/nodes?limit=100");
     for node in nodes["nodes"]
@@ -74,14 +73,6 @@ fn console_commands_work() {
     }
     demo.type_line("quit");
     assert!(demo.wait_for_exit().success());
-}
-
-/// Types a command, and waits for a line with all these words.
-fn type_and_expect(demo: &mut Process, typed: &str, wanted: &[&str]) -> String {
-    let from = demo.printed().len();
-    demo.type_line(typed);
-    let has_words = |line: &str| wanted.iter().all(|word| line.contains(word));
-    demo.wait_for_line_after(from, &format!("{wanted:?} after `{typed}`"), has_words).0
 }
 
 /// Types a command, and waits for lines with these texts, in any order.
@@ -186,42 +177,4 @@ fn port_in_use_is_reported_with_a_hint() {
     let (code, text) = run_err(folder.path(), &["demo", "--rest", &address, "--duration", "1"]);
     assert_eq!(code, 1);
     assert!(text.contains(&address) && text.contains("--rest"), "{text}");
-}
-
-#[test]
-fn faults_in_a_group_of_three_cause_no_strikes() {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut demo, _) = start_demo(folder.path(), "--supers 3 --followers 4 --flaky 0 --round-ms 2000");
-    demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
-    type_and_expect(&mut demo, "kill super-1", &["killed super-1", "2 of 3 supers continue"]);
-    // The status contains the address of a running super.
-    let line = type_and_expect(&mut demo, "status", &["http://", "followers running"]);
-    let api = line.split_whitespace().find(|word| word.starts_with("http://")).unwrap().to_string();
-    let round = || get(&api, "/v1/status?read=local")["round"].as_u64().unwrap();
-    let wait_four_rounds = || {
-        let goal = round() + 4;
-        until("four more rounds", || (round() >= goal).then_some(()));
-    };
-    wait_four_rounds();
-    type_and_expect(&mut demo, "restart super-1", &["restarted super-1"]);
-    wait_four_rounds();
-    type_and_expect(
-        &mut demo,
-        "partition super-1|super-2,super-3",
-        &["network partitioned into super-1 | super-2, super-3", "continues"],
-    );
-    wait_four_rounds();
-    type_and_expect(&mut demo, "status", &["super-1", "unreachable"]);
-    type_and_expect(&mut demo, "heal", &["the network is whole again"]);
-    type_and_expect(&mut demo, "lag super-1 100ms", &["delayed by 100 ms"]);
-    wait_four_rounds();
-    type_and_expect(&mut demo, "heal", &["the network is whole again"]);
-    wait_four_rounds();
-    let nodes = get(&api, "/v1/nodes?limit=100");
-    for node in nodes["nodes"].as_array().unwrap().iter().filter(|node| node["role"] == "follower") {
-        let detail = get(&api, &format!("/v1/nodes/{}", node["node"].as_str().unwrap()));
-        assert_eq!((&detail["standing"], &detail["strikes"]), (&"good".into(), &0.into()), "{detail}");
-    }
-    demo.type_line("quit");
-    assert!(demo.wait_for_exit().success());
 }

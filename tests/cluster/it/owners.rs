@@ -6,7 +6,8 @@ use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 
 use cluster::kit::{
-    Process, Site, TIMEOUT, find_member, get, run, run_err, run_ok, start_followers, try_get, until, wait_for_rounds,
+    Process, Site, TIMEOUT, find_member, get, run, run_err, run_ok, start_followers, start_super, try_get, until,
+    wait_for_rounds,
 };
 use serde_json::Value;
 
@@ -37,9 +38,8 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     let folder = tempfile::tempdir().unwrap();
     let (url, received) = webhook();
     let kinds = ["banned", "objection", "answer", "retired"];
-    let site =
-        Site::of_super(folder.path(), "super-1", 500, &format!("[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
-    let (api, supernode) = (site.api.as_str(), site.start());
+    let (site, supernode) = start_super(folder.path(), &format!("[notify]\nwebhook = {url:?}\nkinds = {kinds:?}"));
+    let api = site.api.as_str();
     let [mine, other] = ["mine", "other"].map(|name| Site::of_follower(folder.path(), name, &site));
     let (follower, _other) = (mine.start(), other.start());
     let wait_until = |name, path, value: &str| {
@@ -94,8 +94,8 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
 fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_one() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let site = Site::of_super(folder, "super-1", 500, "");
-    let (api, _supernode) = (site.api.as_str(), site.start());
+    let (site, _supernode) = start_super(folder, "");
+    let api = site.api.as_str();
     let mut followers = start_followers(&site, folder, 2);
     until("feature level 5", || {
         try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() >= Some(5))

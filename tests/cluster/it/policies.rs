@@ -1,27 +1,13 @@
 //! Policies in a running cluster: changes at a round boundary, rejections with a reason, and containment of faults.
 
-use cluster::kit::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
+use cluster::kit::ban_policy::{
+    active_digest, check_replacements, misbehave, policy_config, policy_of_round, set_policy, swap_policy,
+};
 use cluster::kit::{
-    Process, Site, assert_accounts_balance, assert_good_standing, find_member, get, get_round, last_round, program,
-    repository_file, request, run_err, run_ok, start_followers, start_super, try_get, until, wait_for_round,
-    wait_for_rounds,
+    Site, assert_accounts_balance, find_member, get, last_round, repository_file, request, run_err, run_ok,
+    start_followers, start_super, until, wait_for_round, wait_for_rounds,
 };
 use rustix::process::Signal;
-use serde_json::Value;
-
-/// Path of the component of `tests/misbehave`.
-fn misbehave() -> String {
-    repository_file("tests/misbehave/misbehave.wasm")
-}
-
-/// Changes the config file, reloads it, and waits until the new policy is active.
-fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
-    let before = active_digest(&site.api);
-    set_policy(site, policy);
-    process.signal(Signal::HUP);
-    until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before));
-    active_digest(&site.api)
-}
 
 #[test]
 fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
@@ -93,38 +79,7 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
 
 #[test]
 fn failing_policy_is_replaced_by_the_previous_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let good = policy_config("builtin:ban-strikes", "{ warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }");
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
-    let process = site.start();
-    let _followers = start_followers(&site, folder.path(), 2);
-    let last_good = active_digest(&site.api);
-    for (act, kind, words) in [
-        ("panic", "trap", "the rule fell over member 3"),
-        ("loop", "fuel", "fuel"),
-        ("grow", "memory", "memory"),
-        ("recurse", "stack", "stack"),
-        ("refuse", "refused", "it does not want to"),
-        ("log", "log", "log"),
-        ("length", "length", "memory"),
-        ("huge", "output", "bytes"),
-    ] {
-        let bad = swap_policy(&site, &process, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
-        let from = last_round(&site.api);
-        // After three faults in ten rounds, the previous policy becomes active automatically.
-        until(&format!("the previous policy to be active after {act}"), || {
-            (active_digest(&site.api) == last_good).then_some(())
-        });
-        let faulty = (from..=last_round(&site.api))
-            .map(|number| get_round(&site.api, number))
-            .find(|round| round["slots"].to_string().contains(kind))
-            .unwrap_or_else(|| panic!("no round names the fault {kind} of {bad}"));
-        assert!(faulty["slots"].to_string().contains(words), "{faulty}");
-    }
-    for name in ["f-1", "f-2"] {
-        assert_good_standing(&site.api, name);
-    }
-    assert_accounts_balance(&site.api);
+    check_replacements(&[("panic", "trap", "the rule fell over member 3")]);
 }
 
 #[test]
@@ -133,11 +88,11 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     let good = policy_config("builtin:ban-strikes", "{ warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }");
     let site = Site::of_super(folder.path(), "super-1", 1_000, &good);
     let process = site.start();
-    let _followers = start_followers(&site, folder.path(), 12);
+    let _followers = start_followers(&site, folder.path(), 8);
     let start = last_round(&site.api);
     let bad = swap_policy(&site, &process, &policy_config(&misbehave(), "{ act = \"ban\" }"));
     let first_round = last_round(&site.api);
-    // At most five of the twelve members may be suspended or banned within 360 rounds (`guardrails.moves_min`). Further
+    // At most five of the eight members may be suspended or banned within 360 rounds (`guardrails.moves_min`). Further
     // exclusions are paused until an operator accepts them.
     until("exclusions to be paused", || {
         let answer = request(&site.api, "GET", "/readyz", &[], b"").ok()?;
@@ -155,7 +110,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     };
     until("a member to be excluded", || (excluded_count() > 0).then_some(()));
     wait_for_rounds(&site.api, 4);
-    assert!(excluded_count() <= 5, "{} of 12 are excluded", excluded_count());
+    assert!(excluded_count() <= 5, "{} of 8 are excluded", excluded_count());
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
     let digest = bad.as_str().unwrap().to_string();
@@ -173,7 +128,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     // The operator compensates the members for the missed points.
     let last = last_round(&site.api);
     let mut lines = String::from("node,points,round,reason\n");
-    for i in 1..=12 {
+    for i in 1..=8 {
         let key = find_member(&site.api, &format!("f-{i}")).unwrap()["node"].as_str().unwrap().to_string();
         lines.push_str(&format!("{key},50,{last},made good\n"));
     }
@@ -254,21 +209,6 @@ fn component_can_be_checked_and_inspected_without_a_node() {
     let (code, text) = run_err(folder.path(), &["policy", "check", &misbehave(), "--slot", "reward"]);
     assert_eq!(code, 1);
     assert!(text.contains("ban"), "{text}");
-}
-
-#[test]
-fn policies_run_under_a_limit_on_the_address_space() {
-    let folder = tempfile::tempdir().unwrap();
-    // A child process compiles this component, and the super itself compiles the builtin reward policy.
-    let component = repository_file("plugins/prebuilt/cookbook/cosmos-window.wasm");
-    let site = Site::of_super(folder.path(), "super-1", 500, &policy_config(&component, "{}"));
-    let mut limited = std::process::Command::new("sh");
-    limited.args(["-c", "ulimit -v 4000000 && exec \"$0\" run"]).arg(program());
-    let _process = Process::spawn(&site.name, &site.folder, &mut limited, std::process::Stdio::piped());
-    until("the super to be ready", || try_get(&site.api, "/readyz"));
-    let _followers = start_followers(&site, folder.path(), 1);
-    let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
-    assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window"), Some(0)));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Rules for pay and bans that need only a config file.
 
-use cluster::kit::{Site, run, run_err, run_ok, until, wait_for_rounds, wait_for_standing, wait_until_paid};
+use cluster::kit::{
+    Site, run, run_err, run_ok, start_super, until, wait_for_rounds, wait_for_standing, wait_until_paid,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -17,8 +19,7 @@ config = { window = "20s", warn_below = "90%", ban_below = "80%" }
 #[test]
 fn rules_are_configured_reloaded_and_explained() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, RULES);
-    let running = site.start();
+    let (site, running) = start_super(folder.path(), RULES);
     let _steady = Site::of_follower(folder.path(), "steady", &site).start();
     let victim = Site::of_follower(folder.path(), "victim", &site).start();
     wait_until_paid(&site.api, "steady");
@@ -41,8 +42,7 @@ fn rules_are_configured_reloaded_and_explained() {
 #[test]
 fn pay_follows_a_label_and_time_switched_off_counts_against_the_uptime() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, RULES);
-    let _running = site.start();
+    let (site, _running) = start_super(folder.path(), RULES);
     let follower = Site::of_follower(folder.path(), "kiwi", &site);
     let kiwi = follower.start();
     wait_until_paid(&site.api, "kiwi");

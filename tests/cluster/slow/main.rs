@@ -23,6 +23,7 @@ mod console;
 mod consortium;
 mod event_streams;
 mod faults_command;
+mod formats;
 mod lab;
 mod languages;
 mod manual;

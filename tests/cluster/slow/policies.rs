@@ -1,8 +1,9 @@
-//! Policy changes that need a whole core: with many followers, and with components that are expensive to compile.
+//! Tests of policies that need many followers, many rounds or much compiling.
 
-use cluster::kit::ban_policy::{active_digest, policy_config, policy_of_round, set_policy};
+use cluster::kit::ban_policy::{active_digest, check_replacements, policy_config, policy_of_round, set_policy};
 use cluster::kit::{
-    Site, find_member, get, get_round, last_round, run_err, start_demo, start_followers, until, wait_for_round,
+    Process, Site, find_member, get, get_round, last_round, program, repository_file, run_err, start_demo,
+    start_followers, try_get, until, wait_for_round,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -75,4 +76,32 @@ fn expensive_component_is_rejected_while_rounds_continue() {
     // The commands for authors have the same limits.
     let (code, text) = run_err(&site.folder, &["policy", "check", "large.wasm"]);
     assert!(code == 1 && text.contains("compile: compiling it needs more than 1024 MiB of memory"), "{text}");
+}
+
+#[test]
+fn every_other_kind_of_fault_brings_the_previous_policy_back() {
+    check_replacements(&[
+        ("loop", "fuel", "fuel"),
+        ("grow", "memory", "memory"),
+        ("recurse", "stack", "stack"),
+        ("refuse", "refused", "it does not want to"),
+        ("log", "log", "log"),
+        ("length", "length", "memory"),
+        ("huge", "output", "bytes"),
+    ]);
+}
+
+#[test]
+fn policies_run_under_a_limit_on_the_address_space() {
+    let folder = tempfile::tempdir().unwrap();
+    // A child process compiles this component, and the super itself compiles the builtin reward policy.
+    let component = repository_file("plugins/prebuilt/cookbook/cosmos-window-c.wasm");
+    let site = Site::of_super(folder.path(), "super-1", 500, &policy_config(&component, "{}"));
+    let mut limited = std::process::Command::new("sh");
+    limited.args(["-c", "ulimit -v 4000000 && exec \"$0\" run"]).arg(program());
+    let _process = Process::spawn(&site.name, &site.folder, &mut limited, std::process::Stdio::piped());
+    until("the super to be ready", || try_get(&site.api, "/readyz"));
+    let _followers = start_followers(&site, folder.path(), 1);
+    let ban = &get(&site.api, "/v1/policies")["slots"]["ban"];
+    assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window-c"), Some(0)));
 }

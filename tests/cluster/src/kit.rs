@@ -6,6 +6,7 @@
 
 pub mod ban_policy;
 pub mod browser;
+pub mod formats;
 mod http;
 mod process;
 mod programs;

@@ -81,6 +81,15 @@ impl Process {
         written.unwrap_or_else(|error| panic!("{} takes no input: {error}", self.name));
     }
 
+    /// Types a line, and waits for a line with all these words.
+    #[track_caller]
+    pub fn type_and_expect(&mut self, typed: &str, wanted: &[&str]) -> String {
+        let from = self.printed().len();
+        self.type_line(typed);
+        let has_words = |line: &str| wanted.iter().all(|word| line.contains(word));
+        self.wait_for_line_after(from, &format!("{wanted:?} after `{typed}`"), has_words).0
+    }
+
     /// Waits for the next line, without a timeout. `None` at the end of the output.
     pub fn read_line(&mut self) -> Option<String> {
         self.output.lock().pending.recv().ok()

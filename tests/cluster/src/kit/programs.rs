@@ -40,7 +40,7 @@ pub fn run(folder: &Path, arguments: &[&str]) -> Output {
         .args(arguments)
         .current_dir(folder)
         .env("NO_COLOR", "1")
-        .env("XDG_CACHE_HOME", repository().join("target/cache"))
+        .env("XDG_CACHE_HOME", program().with_file_name("cache"))
         .stdin(Stdio::null())
         .output()
         .unwrap()

@@ -116,7 +116,8 @@ impl Site {
 
 /// Starts `super-1` with the shortest rounds, of half a second. `more` is TOML that continues the section `[round]`.
 pub fn start_super(parent: &Path, more: &str) -> (Site, Process) {
-    let site = Site::of_super(parent, "super-1", 500, more);
+    // The longest allowed timeout also raises the delay at which a busy machine makes a round suspect.
+    let site = Site::of_super(parent, "super-1", 500, &format!("ping_timeout_ms = 250\n{more}"));
     let process = site.start();
     (site, process)
 }
