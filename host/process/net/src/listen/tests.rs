@@ -65,11 +65,20 @@ async fn read_rest(socket: &mut TcpStream) -> String {
 #[tokio::test]
 async fn connections_that_never_finish_a_request_are_closed() {
     let server = serve(SHORT, hello()).await;
+    let mut sockets = Vec::new();
     for request_start in
         [&b""[..], b"G", b"GET / HTTP/1.1\r\nhost: a\r\n", b"PRI * HT", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"]
     {
         let mut socket = TcpStream::connect(server.address).await.unwrap();
         socket.write_all(request_start).await.unwrap();
+        sockets.push((request_start, socket));
+    }
+    // Skips the time that a connection gets for closing. If the server is late, the test only takes longer.
+    tokio::time::sleep(3 * SHORT.first_bytes_timeout).await;
+    tokio::time::pause();
+    tokio::time::advance(CLOSE_WITHIN).await;
+    tokio::time::resume();
+    for (request_start, mut socket) in sockets {
         let response = read_rest(&mut socket).await;
         assert!(!response.contains("200"), "{request_start:?}: {response}");
     }

@@ -124,6 +124,9 @@ async fn a_failed_checkpoint_stops_the_node_and_loses_nothing() {
     let mut is_acknowledged = false;
     while group.propose(join(1, &group)).await.is_ok() {
         is_acknowledged = true;
+        tokio::time::pause();
+        tokio::time::advance(raft::CHECKPOINT_DELAY).await;
+        tokio::time::resume();
     }
     let why = tasks.wait_until_failed().await;
     assert!(why.starts_with("a commit failed"), "{why}");
