@@ -65,7 +65,8 @@ impl Logs {
 /// openraft warns about problems that it solves itself, and users cannot act on these warnings. It also logs an error
 /// for each call that meets a stopped core, even during a clean stop. A core that fails logs the cause itself.
 fn default_filter(own: &str) -> String {
-    format!("{own},openraft=error,openraft::raft::stream_append=off,openraft::raft::raft_inner=off")
+    let callers = "openraft::raft::stream_append=off,openraft::raft::raft_inner=off,openraft::core::heartbeat=off";
+    format!("{own},openraft=error,{callers}")
 }
 
 /// Whether standard error is systemd's journal. A child process inherits the variable, even if its output is redirected.
@@ -97,5 +98,6 @@ mod tests {
         assert!(filter.would_enable("openraft::core::raft_core", &Level::ERROR));
         assert!(!filter.would_enable("openraft::raft::stream_append", &Level::ERROR));
         assert!(!filter.would_enable("openraft::raft::raft_inner", &Level::ERROR));
+        assert!(!filter.would_enable("openraft::core::heartbeat::worker", &Level::ERROR));
     }
 }
