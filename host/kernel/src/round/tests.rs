@@ -4,6 +4,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::fixture::{node, row, sign};
 use super::leader::{LeaderRounds, LeaderStep, MergeInput};
@@ -415,13 +416,8 @@ impl Sim {
 mod cuts;
 use cuts::Cut;
 
-/// Number of random clusters for each test. `.ci/run clusters` sets the variable.
-fn seeds() -> u32 {
-    if std::env::var_os("ALL_SEEDS").is_some() { 40 } else { 4 }
-}
-
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(seeds()))]
+    #![proptest_config(ProptestConfig::with_cases(seeds(1, 4, 40)))]
 
     #[test]
     fn dead_members_are_suspended_in_the_third_round_and_others_never_struck(

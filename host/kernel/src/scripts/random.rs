@@ -1,8 +1,10 @@
-//! Applies 100,000 random commands, valid and invalid ones. Checks that nothing panics, that all invariants hold, that
+//! Applies random commands, valid and invalid ones. Checks that nothing panics, that all invariants hold, that
 //! two replicas have the same state, and that the stored rows restore it. The seed is a constant, so a failure can be
 //! repeated.
 
 use std::collections::BTreeMap;
+
+use test_support::seeds;
 
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
@@ -19,7 +21,6 @@ use crate::{
     ReportOutdated, RoundId, RowWrite, Seat, SettingChange, Settings, Settle, Standing, Super, Unready,
 };
 
-const COMMANDS: u32 = 50_000;
 const SEED: u64 = 0x9e37_79b9;
 const POLICIES: [&str; 12] = [
     "flat",
@@ -36,6 +37,16 @@ const POLICIES: [&str; 12] = [
     "row:2,3",
 ];
 
+/// The test is meaningful only if its commands cause each of these [`cases`].
+const COMMON_CASES: &str = "settled, stale, joined, slow down, outdated, banned, excluded, readmitted, claimed, \
+    overclaim, stale sequence, expired, fault, closed, forgotten";
+/// Only a long run is sure to cause these.
+const RARE_CASES: &str = "full, returned, held, deferred, active, ask, lifted, paid out, closed before";
+
+fn commands() -> u32 {
+    seeds(2_000, 50_000, 50_000)
+}
+
 #[test]
 fn invariants_hold_over_random_commands() {
     check_invariants(|_| FeatureLevel::NEWEST, 5);
@@ -43,7 +54,7 @@ fn invariants_hold_over_random_commands() {
 
 #[test]
 fn invariants_hold_while_a_cluster_is_upgraded_through_all_levels() {
-    check_invariants(|step| FeatureLevel(step * (FeatureLevel::NEWEST.0 + 1) / COMMANDS), 2);
+    check_invariants(|step| FeatureLevel(step * (FeatureLevel::NEWEST.0 + 1) / commands()), 2);
 }
 
 /// Applies random commands. `level_at` returns the feature level for each step.
@@ -65,7 +76,7 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     let mut generator = CommandGenerator(Random::new(SEED));
     let mut world = World::at_level(level_at(0), settings, &["flat", "strikes:1,2,3,4"]);
     let mut case_counts: BTreeMap<&'static str, u32> = BTreeMap::new();
-    for step in 0..COMMANDS {
+    for step in 0..commands() {
         if world.state.meta.level < level_at(step) {
             world.raise_level(level_at(step));
         }
@@ -87,39 +98,16 @@ fn check_invariants(level_at: fn(u32) -> FeatureLevel, min_per_case: u32) {
     world.check_consistency();
     // At the latest possible time, no computation may overflow.
     world.now_ms = u64::MAX;
-    for _ in 0..1_000 {
+    for _ in 0..seeds(200, 1_000, 1_000) {
         let command = generator.command(&mut world);
         world.apply_quickly(command);
     }
     world.check_consistency();
-    // The test is meaningful only if each of these cases occurred several times.
-    for case in [
-        "settled",
-        "stale",
-        "joined",
-        "full",
-        "slow down",
-        "outdated",
-        "banned",
-        "excluded",
-        "readmitted",
-        "claimed",
-        "overclaim",
-        "stale sequence",
-        "expired",
-        "fault",
-        "returned",
-        "held",
-        "deferred",
-        "active",
-        "ask",
-        "closed",
-        "lifted",
-        "forgotten",
-        "paid out",
-        "closed before",
-    ] {
-        assert!(case_counts.get(case).is_some_and(|count| *count >= min_per_case), "{case}: {case_counts:?}");
+    let (min_common, min_rare) = seeds((1, 0), (min_per_case, min_per_case), (min_per_case, min_per_case));
+    for (names, min) in [(COMMON_CASES, min_common), (RARE_CASES, min_rare)] {
+        for case in names.split(", ") {
+            assert!(case_counts.get(case).copied().unwrap_or(0) >= min, "{case}: {case_counts:?}");
+        }
     }
 }
 

@@ -27,7 +27,7 @@ macro_rules! files {
 /// Embedded manifests are called `manifest.toml`: cargo would leave a folder with a `Cargo.toml` out of this package.
 const SDK_MANIFEST: (&str, &str) = ("plugins/sdk/Cargo.toml", include_str!("../embedded/plugins/sdk/manifest.toml"));
 /// The SDK's bindings with their macros expanded, so that a project does not have to compile the generator.
-/// `.ci/bindings --update` writes the file.
+/// `.ci/generate bindings` writes the file.
 ///
 /// The SDK in this repository keeps the macros. The names of a component's symbols depend on the features of its
 /// dependencies, so the built-in policies would get new digests.
@@ -311,15 +311,11 @@ mod tests {
         let rust = [&SDK_FILES[..], &[SDK_BINDINGS]].concat();
         let sdks = [("plugins/sdk/src", &rust[..]), ("plugins/sdk-c", &C_FILES), ("plugins/sdk-js", &JS_FILES)];
         for (folder, files) in sdks {
-            let (mut existing, mut pending) = (Vec::new(), vec![folder.to_string()]);
-            while let Some(path) = pending.pop() {
-                match fs::read_dir(root.join(&path)) {
-                    Ok(entries) => {
-                        pending.extend(entries.map(|entry| format!("{path}/{}", entry.unwrap().file_name().display())))
-                    }
-                    Err(_) => existing.push(path),
-                }
-            }
+            let sources = [".rs", ".c", ".h", ".js", ".ts"]
+                .map(|suffix| test_support::files(&root.join(folder), suffix))
+                .concat();
+            let mut existing: Vec<&str> =
+                sources.iter().map(|path| path.strip_prefix(&root).unwrap().to_str().unwrap()).collect();
             let mut embedded: Vec<&str> = files.iter().map(|(path, _)| *path).collect();
             existing.sort();
             embedded.sort_unstable();

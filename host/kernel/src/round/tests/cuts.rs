@@ -1,5 +1,7 @@
 //! Network failures of a single super: no member is struck for them, and dead members are still banned on time.
 
+use test_support::seeds;
+
 use super::*;
 
 /// TCP retransmits a lost packet after this time, and doubles the time for each further attempt (the minimum on Linux).
@@ -51,52 +53,47 @@ impl Sim {
     }
 }
 
-/// Tries cuts of each length, beginning at many points of a round, in networks of each size.
-fn try_cuts(members: impl Iterator<Item = u8> + Clone, lengths_us: &[u64], phases: u64) {
-    for count in members {
-        for length_us in lengths_us {
-            for phase in 0..phases {
-                let seed = u64::from(count) << 32 | *length_us << 8 | phase;
-                let mut sim = Sim::new(1, 1, count, seed);
-                sim.run(6 * I + I * phase / phases);
-                sim.cut_off(*length_us, phase % 2 == 0);
-                sim.run(sim.now_us + 8 * I);
-                let case = format!("{count} followers, {length_us} us, phase {phase} of {phases}");
-                assert!(sim.strikes().is_empty(), "{case}: {:?}", sim.strikes());
-                assert!(sim.moves.is_empty(), "{case}: {:?}", sim.moves);
-                assert_eq!(sim.rounds.last().unwrap().counts.0, u32::from(count), "{case}: all have returned");
-            }
+/// Tries cuts of each length, beginning at many points of a round, in a network of `count` followers.
+fn try_cuts(count: u8, lengths_us: &[u64], phases: u64) {
+    for length_us in lengths_us {
+        for phase in 0..phases {
+            let seed = u64::from(count) << 32 | *length_us << 8 | phase;
+            let mut sim = Sim::new(1, 1, count, seed);
+            sim.run(6 * I + I * phase / phases);
+            sim.cut_off(*length_us, phase % 2 == 0);
+            sim.run(sim.now_us + 8 * I);
+            let case = format!("{count} followers, {length_us} us, phase {phase} of {phases}");
+            assert!(sim.strikes().is_empty(), "{case}: {:?}", sim.strikes());
+            assert!(sim.moves.is_empty(), "{case}: {:?}", sim.moves);
+            assert_eq!(sim.rounds.last().unwrap().counts.0, u32::from(count), "{case}: all have returned");
         }
     }
 }
 
-/// With `EVERY_CUT=1` in the environment, this tests up to 50 followers, 41 lengths and 12 points of a round. That
-/// takes some minutes.
 #[test]
 fn no_member_is_struck_while_the_super_is_cut_off() {
-    if std::env::var_os("EVERY_CUT").is_some() {
-        let lengths_us: Vec<u64> = (1..30).map(|step| step * I / 10).chain((3..15).map(|rounds| rounds * I)).collect();
-        let lengths_us = &lengths_us;
-        // Each thread gets small and large networks, so that all have the same amount of work.
-        return std::thread::scope(|scope| {
-            let threads = std::thread::available_parallelism().map_or(1, usize::from);
-            (1..=threads).for_each(|first| {
-                let share = (1..=50).skip(first - 1).step_by(threads);
-                scope.spawn(move || try_cuts(share, lengths_us, 12));
-            });
-        });
-    }
-    let lengths_us = [I / 50, I / 10, I / 5, I / 4, 3 * I / 10, I / 2, 9 * I / 10, 2 * I, 7 * I / 2, 9 * I];
-    try_cuts([1, 2, 3, 5, 20].into_iter(), &lengths_us, 6);
+    let sizes = seeds(vec![1, 2, 5], vec![1, 2, 3, 5, 20], (1..=50).collect());
+    let lengths_us = &seeds(
+        vec![I / 10, I / 2, 2 * I, 7 * I / 2],
+        vec![I / 50, I / 10, I / 5, I / 4, 3 * I / 10, I / 2, 9 * I / 10, 2 * I, 7 * I / 2, 9 * I],
+        (1..30).map(|step| step * I / 10).chain((3..15).map(|rounds| rounds * I)).collect(),
+    );
+    std::thread::scope(|scope| {
+        for count in sizes {
+            scope.spawn(move || try_cuts(count, lengths_us, seeds(2, 6, 12)));
+        }
+    });
     // In this case, a ping is sent on a closed stream just before the cut ends, and another follower reconnects at
     // once.
-    try_cuts([3].into_iter(), &[6 * I], 12);
+    try_cuts(3, &[6 * I], 12);
 }
 
 #[test]
 fn a_dead_member_is_banned_on_time_even_in_a_network_of_two() {
     for count in [2, 3, 5, 20] {
-        for (phase, behaviour) in (0..20).zip([Behaviour::Dead, Behaviour::Mute].into_iter().cycle()) {
+        for (phase, behaviour) in
+            (0..20).step_by(seeds(13, 1, 1)).zip([Behaviour::Dead, Behaviour::Mute].into_iter().cycle())
+        {
             let mut sim = Sim::new(1, 1, count, u64::from(count) << 8 | phase);
             let died_us = 6 * I + I * phase / 20;
             sim.run(died_us);
@@ -119,7 +116,7 @@ fn a_dead_member_is_banned_on_time_even_in_a_network_of_two() {
 #[test]
 fn followers_that_lose_power_together_are_not_struck() {
     for count in [1, 2, 3, 5, 8, 20] {
-        for phase in 0..10 {
+        for phase in (0..10).step_by(seeds(7, 1, 1)) {
             let mut sim = Sim::new(1, 1, count, u64::from(count) << 8 | phase);
             sim.run(6 * I + I * phase / 10);
             (0..count).for_each(|i| sim.set_behaviour(i, Behaviour::Dead));

@@ -314,7 +314,7 @@ mod tests {
         assert_eq!(
             crate::annotations::read(&bytes, "revision").map(str::to_owned),
             Some(revision(&manifest.tools.componentize.unwrap(), &sources)),
-            "its source, the SDK or the contract changed: run `.ci/components --update` with node installed, and commit"
+            "its source, the SDK or the contract changed: run `.ci/generate components` with node installed, and commit"
         );
     }
 

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use kernel::policies::decide::Slot;
 use policy::{Admitted, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
+use test_support::seeds;
 
-use crate::guests::{BAN_STRIKES, REWARD_FLAT, judge, limits};
+use crate::guests::{BAN_STRIKES, REWARD_FLAT, judge, limits, valid_guest};
 use crate::{COMPILE, bombs};
 
 macro_rules! all {
@@ -25,6 +26,9 @@ all![
 /// High limits, so that tests pass on slow machines. Tests of a limit lower it.
 const AMPLE: CompileLimits =
     CompileLimits { memory_bytes: 1 << 30, cpu_s: 60, wall: Duration::from_secs(600), threads: 1 };
+
+/// Builds a component. The large ones take seconds.
+type Build = fn() -> Vec<u8>;
 
 fn this_program(limits: CompileLimits) -> Child {
     Child { program: std::env::current_exe().unwrap(), arguments: vec![COMPILE.into()], limits }
@@ -77,9 +81,10 @@ fn child_reports_the_same_errors() {
     let (child, here) = (engine(this_program(AMPLE)), Engine::new().unwrap());
     let mut flipped = BAN_STRIKES.to_vec();
     flipped[BAN_STRIKES.len() / 2] ^= 0xff;
-    let mut many_memories = crate::guests::valid_guest();
+    let mut many_memories = valid_guest();
     many_memories.more = "(memory 1)".repeat(5);
-    for bytes in [&BAN_STRIKES[..BAN_STRIKES.len() / 2], &flipped, &many_memories.build(), REWARD_FLAT] {
+    let cheapest_first = [&BAN_STRIKES[..BAN_STRIKES.len() / 2], &many_memories.build(), &flipped, REWARD_FLAT];
+    for bytes in cheapest_first.into_iter().take(seeds(2, usize::MAX, usize::MAX)) {
         let (theirs, ours) = (admitted(&child, bytes).unwrap_err(), admitted(&here, bytes).unwrap_err());
         assert_eq!(theirs.to_string(), ours.to_string());
     }
@@ -188,14 +193,16 @@ fn expensive_components_stop_at_each_limit() {
     let cpu = CompileLimits { cpu_s: 1, memory_bytes: 4 << 30, ..AMPLE };
     let wall = CompileLimits { wall: Duration::from_millis(500), ..cpu };
     let (memory, cpu, wall) = (engine(this_program(memory)), engine(this_program(cpu)), engine(this_program(wall)));
-    let ready = admitted(&engine(this_program(AMPLE)), BAN_STRIKES).unwrap();
+    let ready = admitted(&engine(this_program(AMPLE)), &valid_guest().build()).unwrap();
     let before = peak_kb();
-    for (name, bytes) in [
-        ("one huge function", bombs::one_huge_function(400_000)),
-        ("loops of variables", bombs::loops_of_variables(1_000, 40_000)),
-        ("tables of jumps", bombs::tables_of_jumps(1_000, 1_500)),
-        ("many functions", bombs::many_functions(600_000)),
-    ] {
+    let cheapest_first: [(_, Build); _] = [
+        ("loops of variables", || bombs::loops_of_variables(1_000, 40_000)),
+        ("tables of jumps", || bombs::tables_of_jumps(1_000, 1_500)),
+        ("one huge function", || bombs::one_huge_function(400_000)),
+        ("many functions", || bombs::many_functions(600_000)),
+    ];
+    for (name, build) in cheapest_first.into_iter().take(seeds(1, usize::MAX, usize::MAX)) {
+        let bytes = build();
         assert!(bytes.len() <= bombs::MAX_BYTES, "{name}");
         let start = Instant::now();
         let over_limit = |limit: &str| format!("compiling it needs more than {limit}, which is the limit; use fewer");
@@ -216,16 +223,18 @@ fn unusual_components_never_crash_the_compiler() {
     let engine = engine(this_program(AMPLE));
     let world = "it does not export `pingward:policy/ban`";
     let mut wrong = Vec::new();
-    for (name, bytes, check, words) in [
-        ("ten nested", bombs::nested_components(10), "world", world),
-        ("a thousand nested", bombs::nested_components(1_000), "world", world),
-        ("deeply nested", bombs::nested_components(100_000), "compile", "memory"),
-        ("types that double", bombs::types_that_double(40), "decode", "type size"),
-        ("many types", bombs::many_types(200_000), "world", world),
-        ("many exports", bombs::many_exports(300_000), "world", world),
-        ("many imports", bombs::many_imports(50_000), "resources", "it exceeds a limit for policies"),
-        ("many functions", bombs::many_functions(2_000), "world", world),
-    ] {
+    let cheapest_first: [(_, Build, _, _); _] = [
+        ("ten nested", || bombs::nested_components(10), "world", world),
+        ("types that double", || bombs::types_that_double(40), "decode", "type size"),
+        ("a thousand nested", || bombs::nested_components(1_000), "world", world),
+        ("many types", || bombs::many_types(200_000), "world", world),
+        ("many imports", || bombs::many_imports(50_000), "resources", "it exceeds a limit for policies"),
+        ("many exports", || bombs::many_exports(300_000), "world", world),
+        ("many functions", || bombs::many_functions(2_000), "world", world),
+        ("deeply nested", || bombs::nested_components(100_000), "compile", "memory"),
+    ];
+    for (name, build, check, words) in cheapest_first.into_iter().take(seeds(5, usize::MAX, usize::MAX)) {
+        let bytes = build();
         assert!(bytes.len() <= bombs::MAX_BYTES, "{name}");
         let start = Instant::now();
         let findings = admitted(&engine, &bytes).expect_err(name);
@@ -235,5 +244,5 @@ fn unusual_components_never_crash_the_compiler() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(admitted(&engine, BAN_STRIKES).is_ok());
+    assert!(admitted(&engine, &valid_guest().build()).is_ok());
 }

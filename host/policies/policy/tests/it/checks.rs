@@ -1,20 +1,15 @@
-//! The shipped checks and those of the cookbook: their components return the same results as their native builds, within the default limits.
+//! The shipped checks: their components return the same results as their native builds, within the default limits.
 
 use kernel::checks::exchange::{self, BATCH_BYTES, REPLY_BYTES, Reply, Transport};
 use kernel::policies::decide::{FaultKind, LimitSettings, Slot};
 use policy::inspect;
-use proptest::prelude::*;
 
-use crate::guests::{engine, limits};
+use crate::guests::{admitted, engine, limits};
 use crate::random_replies::compare_with_native;
-use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
 const HTTP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-http.wasm");
 const TCP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-tcp.wasm");
 const NTP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-ntp.wasm");
-const DNS: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/check-dns.wasm");
-const RPC_LAG: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/rpc-lag.wasm");
-const RPC_BAN: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/rpc-ban.wasm");
 
 const FILES: &str = r#"{"files":{"/a":"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
     "/b":"2689367b205c16ce32ed4200942b8b8b1e262dfc70d9bc9fbc77c49699a4f1df"}}"#;
@@ -46,22 +41,6 @@ fn check_ntp_matches_its_native_build() {
     for config in ["{}", r#"{"max_offset":"5s","max_stratum":2}"#] {
         compare_with_native::<check_ntp::Ntp>(NTP, config);
     }
-}
-
-#[test]
-fn check_dns_matches_its_native_build() {
-    for config in ["{}", r#"{"authoritative":true,"name":"example.org","type":"A"}"#] {
-        compare_with_native::<check_dns::Dns>(DNS, config);
-    }
-}
-
-#[test]
-fn rpc_lag_and_rpc_ban_match_their_native_builds() {
-    let (reward, ban) = (admitted(Slot::Reward, RPC_LAG, "{}"), admitted(Slot::Ban, RPC_BAN, "{}"));
-    proptest!(ProptestConfig::with_cases(6), |(rounds in rounds())| {
-        check_reward_policy::<rpc_lag::RpcLag>(&reward, "{}", &rounds)?;
-        check_ban_policy::<rpc_ban::RpcBan>(&ban, "{}", &rounds)?;
-    });
 }
 
 #[test]

@@ -7,6 +7,7 @@ use kernel::policies::decide::{Call, Column, Members, Policy as _, RoundInput, S
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use kernel::{Digest, NodeId};
 use policy::{PreparedPolicy, admit, inspect};
+use test_support::seeds;
 
 use crate::guests::{WIT, engine, judge, limits, valid_guest};
 
@@ -102,7 +103,8 @@ fn members(extra: &[String]) -> Members {
 
 #[test]
 fn policies_for_1_0_0_load_and_return_the_same_results() {
-    for Fixture { name, slot, bytes, digest, result_digest } in FIXTURES {
+    // Each fixture takes seconds to compile. The last two use most of the contract.
+    for Fixture { name, slot, bytes, digest, result_digest } in FIXTURES.into_iter().skip(seeds(2, 0, 0)) {
         assert_eq!(Digest::of(bytes).to_string(), digest, "{name}: the fixture was replaced");
         let config = if slot == Slot::Signing { PICKY } else { "{}" };
         let admitted =

@@ -2,10 +2,10 @@
 
 use kernel::Digest;
 use kernel::policies::decide::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
-use policy::{Admitted, admit};
 use proptest::prelude::*;
+use test_support::seeds;
 
-use crate::guests::{BAN_STRIKES, REWARD_FLAT, engine};
+use crate::guests::{BAN_STRIKES, REWARD_FLAT, admitted};
 use crate::native;
 
 type Row = ((u8, u16, u32, u16, u32), (u8, u16, u64, u64), (u32, u32, u32));
@@ -48,12 +48,8 @@ fn round(population: usize, suspect: bool) -> RoundInput {
     }
 }
 
-fn admitted(slot: Slot, component: &[u8], config: &str) -> Admitted {
-    admit(engine(), slot, component, config, &crate::guests::limits()).unwrap()
-}
-
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: seeds(4, 24, 24), ..ProptestConfig::default() })]
 
     #[test]
     fn ban_strikes_matches_its_native_build(

@@ -45,6 +45,10 @@ pub fn engine() -> &'static Engine {
     ENGINE.get_or_init(|| Engine::new().unwrap())
 }
 
+pub fn admitted(slot: Slot, component: &[u8], config: &str) -> Admitted {
+    admit(engine(), slot, component, config, &limits()).unwrap()
+}
+
 pub fn admit_ban(bytes: &[u8]) -> Result<Admitted, Findings> {
     admit(engine(), Slot::Ban, bytes, "{}", &limits())
 }

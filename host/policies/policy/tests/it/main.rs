@@ -10,15 +10,12 @@
 
 mod guests;
 mod random_replies;
-mod random_rounds;
 
 mod admission;
 mod cache;
 mod capture;
 mod checks;
 mod compat;
-mod cookbook_a;
-mod cookbook_b;
 mod default_policies;
 mod hostile;
 mod hostile_checks;

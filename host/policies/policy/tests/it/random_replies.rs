@@ -6,8 +6,8 @@ use pingward_sdk::check::Check;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 
+use crate::guests::admitted;
 use crate::native;
-use crate::random_rounds::admitted;
 
 const NOW_US: u64 = 1_767_225_600_000_000;
 
@@ -53,7 +53,8 @@ fn reply(seed: Seed) -> impl Strategy<Value = Reply> {
 
 pub fn compare_with_native<C: Check>(component: &[u8], config: &str) {
     let check = admitted(Slot::Check, component, config).policy;
-    let settings = ProptestConfig { cases: 8, failure_persistence: None, ..ProptestConfig::default() };
+    let settings =
+        ProptestConfig { cases: test_support::seeds(3, 8, 8), failure_persistence: None, ..ProptestConfig::default() };
     let mut runner = TestRunner::new_with_rng(settings, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let batches = prop::collection::vec(any::<Seed>().prop_flat_map(reply), 1..40);
     let compared = runner.run(&batches, |replies| {

@@ -4,6 +4,7 @@ use kernel::policies::decide::{Call, FaultKind, LimitSettings, Policy, Slot, sam
 use kernel::records::review::{self, BatchContext, POLICY_FAULT, Review, ReviewedRecord};
 use policy::{Admitted, Findings, Label, PreparedPolicy, admit, inspect, pack};
 use proptest::prelude::*;
+use test_support::seeds;
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
@@ -196,7 +197,7 @@ fn an_older_release_finds_no_interface_to_call_in_a_policy_that_reads_authors() 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: seeds(4, 24, 24), ..ProptestConfig::default() })]
 
     #[test]
     fn sign_basic_matches_its_native_build(

@@ -1,5 +1,5 @@
-//! Tests that need clang, or compile the interpreter of JavaScript. `cargo test` does not run them; `.ci/run slow`
-//! does.
+//! Tests that need clang, or compile the cookbook or the interpreter of JavaScript. `cargo test` does not run them;
+//! `.ci/run slow` does.
 #![allow(
     missing_docs,
     clippy::unwrap_used,
@@ -16,7 +16,9 @@ mod guests;
 mod native;
 #[path = "../it/random_replies.rs"]
 mod random_replies;
-#[path = "../it/random_rounds.rs"]
 mod random_rounds;
 
+mod cookbook_a;
+mod cookbook_b;
+mod cookbook_checks;
 mod languages;

@@ -1,6 +1,7 @@
 //! A replica loses power at a random moment, on both of its disks at once. All acknowledged entries and votes must
 //! still be there, and the state must match the log.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kernel::base::random::Random;
@@ -10,6 +11,7 @@ use openraft::type_config::TypeConfigExt as _;
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StorageHelper};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{Disk, LogPosition, Membership, SpoolLocation, Store, Vote};
+use test_support::seeds;
 
 use super::{Disks, PLENTY, create_cluster, identity, join, newest_level, replica, start_term};
 use crate::types::{RaftEntry, Types, place, raft_membership, raft_place, raft_vote, vote};
@@ -264,38 +266,35 @@ async fn crash_repeatedly(seed: u64, blocking: BlockingMode, failure: Failure, c
     Ok(cuts)
 }
 
+/// Makes eight runs with each seed. Most of them must end in the failure.
+async fn check_failures(seeds: Range<u64>, blocking: BlockingMode, failure: Failure) {
+    let mut failures = 0;
+    for seed in seeds.clone() {
+        failures += crash_repeatedly(seed, blocking, failure, 8).await.unwrap();
+    }
+    assert!(failures >= 6 * (seeds.end - seeds.start), "only {failures} failures");
+}
+
 #[tokio::test]
 async fn acknowledged_entries_survive_power_cuts() {
-    let (mut cuts, seeds) = (0, if std::env::var_os("ALL_SEEDS").is_some() { 280 } else { 40 });
-    for seed in 0..seeds {
-        cuts += crash_repeatedly(seed, BlockingMode::Inline, Failure::PowerCut, 8).await.unwrap();
-    }
-    assert!(cuts >= 6 * seeds, "only {cuts} power cuts");
+    check_failures(seeds(0..1, 0..40, 0..280), BlockingMode::Inline, Failure::PowerCut).await;
 }
 
 #[tokio::test]
 async fn acknowledged_entries_survive_power_cuts_with_a_writer_thread() {
-    let mut cuts = 0;
-    for seed in 100..110 {
-        cuts += crash_repeatedly(seed, BlockingMode::OnThreads, Failure::PowerCut, 8).await.unwrap();
-    }
-    assert!(cuts >= 60, "only {cuts} power cuts");
+    check_failures(seeds(100..101, 100..110, 100..110), BlockingMode::OnThreads, Failure::PowerCut).await;
 }
 
 #[tokio::test]
 async fn a_disk_that_rejects_writes_loses_nothing() {
-    let mut cuts = 0;
-    for seed in 200..215 {
-        cuts += crash_repeatedly(seed, BlockingMode::Inline, Failure::Refusal, 8).await.unwrap();
-    }
-    assert!(cuts >= 90, "only {cuts} rejected writes");
+    check_failures(seeds(200..201, 200..215, 200..215), BlockingMode::Inline, Failure::Refusal).await;
 }
 
 #[tokio::test]
 async fn a_disk_with_false_syncs_is_detected() {
-    let mut detected = 0;
-    for seed in 300..310 {
+    let (mut detected, disks) = (0, seeds(1, 10, 10));
+    for seed in 300..300 + disks {
         detected += u64::from(crash_repeatedly(seed, BlockingMode::Inline, Failure::LyingSync, 8).await.is_err());
     }
-    assert!(detected >= 9, "the checks detected {detected} of 10 disks with false syncs");
+    assert!(10 * detected >= 9 * disks, "the checks detected {detected} of {disks} disks with false syncs");
 }

@@ -1,9 +1,10 @@
-//! Lets the disk fail at every possible operation. No acknowledged data is lost, and no transaction is stored
+//! Lets the disk fail at one operation after another. No acknowledged data is lost, and no transaction is stored
 //! partially.
 
 use std::sync::Arc;
 
 use kernel::State;
+use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::{Player, Step};
@@ -41,13 +42,13 @@ fn write_all(disk: &Disk, batches: &[Vec<Step>]) -> usize {
     batches.len()
 }
 
-fn check_failure_at_every_operation(failure: Failure, seed: u64) {
+fn check_failures(failure: Failure, seed: u64) {
     let (batches, states) = play(seed);
     let power = Arc::new(Power::default());
     assert_eq!(write_all(&Disk::lossy(&LossyDisk::new(&power)), &batches), batches.len());
     let operations = power.operations();
     let mut draw = Draw::new(seed);
-    for at in 1..=operations {
+    for at in (1..=operations).step_by(seeds(23, 1, 1)) {
         let power = Arc::new(Power::default());
         let lossy = LossyDisk::new(&power);
         let disk = Disk::lossy(&lossy);
@@ -72,12 +73,12 @@ fn check_failure_at_every_operation(failure: Failure, seed: u64) {
 
 #[test]
 fn a_power_cut_leaves_the_state_after_a_committed_batch() {
-    for seed in 0..if std::env::var_os("ALL_SEEDS").is_some() { 3 } else { 1 } {
-        check_failure_at_every_operation(Failure::PowerCut, seed);
+    for seed in 0..seeds(1, 1, 3) {
+        check_failures(Failure::PowerCut, seed);
     }
 }
 
 #[test]
 fn a_disk_that_rejects_writes_has_the_state_after_a_committed_batch() {
-    check_failure_at_every_operation(Failure::Refusal, 7);
+    check_failures(Failure::Refusal, 7);
 }

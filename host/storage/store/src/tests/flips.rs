@@ -9,6 +9,7 @@ use kernel::points::statement::Statement;
 use kernel::replay::audit::Checkpoint;
 use kernel::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, TableHandle as _};
+use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::Player;
@@ -26,7 +27,7 @@ use crate::{
 const HEADER_BYTES: usize = 320;
 
 fn flips() -> u64 {
-    if std::env::var_os("ALL_SEEDS").is_some() { 1_000 } else { 60 }
+    seeds(8, 60, 1_000)
 }
 
 /// A file in a temporary folder, as a stop and as `kill -9` leave it.
@@ -209,7 +210,7 @@ fn flips_in_the_records_are_refused_or_harmless() {
 /// the records have two.
 #[test]
 fn flips_in_the_header_are_refused_or_harmless() {
-    let step = if flips() == 1_000 { 1 } else { 61 };
+    let step = seeds(997, 61, 1);
     for kind in [FileKind::Log, FileKind::Records] {
         let Sample { path, images, .. } = &Sample::of(kind);
         let expected = read_all(&open(path, kind).unwrap()).unwrap();

@@ -3,6 +3,7 @@
 use kernel::{FeatureLevel, State};
 use proptest::prelude::{Just, ProptestConfig, Strategy, any};
 use proptest::{prop_assert_eq, prop_oneof, proptest};
+use test_support::seeds;
 
 use super::player::Player;
 use super::{PLENTY, commit};
@@ -14,7 +15,7 @@ fn levels() -> impl Strategy<Value = FeatureLevel> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(12))]
+    #![proptest_config(ProptestConfig::with_cases(seeds(2, 12, 12)))]
 
     #[test]
     fn a_reopened_store_has_the_applied_state(seed in any::<u64>(), batch in 1_usize..8, level in levels()) {

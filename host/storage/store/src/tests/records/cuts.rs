@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, LogIndex};
+use test_support::seeds;
 
 use super::{GENESIS, SMALL, contents, random_batches, root};
 use crate::lossy::{Failure, LossyDisk, Power};
@@ -232,8 +233,7 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
 #[test]
 fn acknowledged_data_survives_every_power_cut() {
     let (mut cuts, mut signed, mut sealed) = (0, 0, 0);
-    let seeds = if std::env::var_os("ALL_SEEDS").is_some() { 160 } else { 32 };
-    for seed in 0..seeds {
+    for seed in 0..seeds(2, 32, 160) {
         let runs = 12 + u64::from(seed % 2 == 0);
         let counts = crash_repeatedly(seed, Ending::Always(Failure::PowerCut), runs)
             .unwrap_or_else(|what| panic!("seed {seed}: {what}"));
@@ -244,7 +244,7 @@ fn acknowledged_data_survives_every_power_cut() {
 
 #[test]
 fn a_disk_that_rejects_writes_loses_nothing() {
-    for seed in 0..20 {
+    for seed in 0..seeds(2, 20, 20) {
         let _counts = crash_repeatedly(seed, Ending::Always(Failure::Refusal), 5)
             .unwrap_or_else(|what| panic!("seed {seed}: {what}"));
     }
@@ -252,7 +252,7 @@ fn a_disk_that_rejects_writes_loses_nothing() {
 
 #[test]
 fn data_that_a_start_finds_in_the_cache_survives_a_later_power_cut() {
-    for seed in 0..40 {
+    for seed in 0..seeds(2, 40, 40) {
         let _counts =
             crash_repeatedly(seed, Ending::CutOrCrash, 12).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
     }
@@ -261,14 +261,16 @@ fn data_that_a_start_finds_in_the_cache_survives_a_later_power_cut() {
 #[test]
 fn a_full_disk_loses_nothing() {
     let run = |seed| crash_repeatedly(seed, Ending::FullDisk, 8).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-    let signed: usize = (0..20).map(|seed| run(seed).0).sum();
-    assert!(signed > 200, "{signed} signed");
+    let disks = seeds(2, 20, 20);
+    let signed: usize = (0..disks).map(|seed| run(seed).0).sum();
+    assert!(signed as u64 > 10 * disks, "{signed} signed");
 }
 
 /// Shows that the checks detect lost data.
 #[test]
 fn a_disk_with_false_syncs_is_detected() {
+    let disks = seeds(4, 20, 20);
     let detected =
-        (0..20).filter(|seed| crash_repeatedly(*seed, Ending::Always(Failure::LyingSync), 5).is_err()).count();
-    assert!(detected >= 15, "{detected} of 20");
+        (0..disks).filter(|seed| crash_repeatedly(*seed, Ending::Always(Failure::LyingSync), 5).is_err()).count();
+    assert!(detected as u64 >= disks * 3 / 4, "{detected} of {disks}");
 }

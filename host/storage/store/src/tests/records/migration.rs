@@ -6,6 +6,7 @@ use kernel::LogIndex;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::sealed_batch::SealedBatch;
 use redb::ReadableDatabase as _;
+use test_support::seeds;
 
 use super::{GENESIS, batches_of, contents, open, root};
 use crate::lossy::{Failure, LossyDisk, Power};
@@ -80,7 +81,7 @@ fn a_power_cut_during_the_migration_loses_nothing() {
     OpenFiles::verify(&Disk::lossy(&old.copy())).unwrap();
     let start = power.operations();
     assert_migrated(&Records::open_with(&Disk::lossy(&old.copy()), GENESIS, TUNING).unwrap(), &batches);
-    let step = if std::env::var_os("ALL_SEEDS").is_some() { 1 } else { 13 };
+    let step = seeds(97, 13, 1);
     for at in (1..power.operations() - start).step_by(step) {
         let lossy = old.copy();
         let disk = Disk::lossy(&lossy);

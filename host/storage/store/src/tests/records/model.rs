@@ -7,6 +7,7 @@ use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, LogIndex};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
+use test_support::seeds;
 
 use super::{GENESIS, contents, random_batches, root};
 use crate::records::Tuning;
@@ -174,7 +175,7 @@ impl Model {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(seeds(1, 24, 24)))]
 
     #[test]
     fn a_file_of_records_behaves_like_the_model(

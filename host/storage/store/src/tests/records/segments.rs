@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kernel::LogIndex;
 use kernel::records::sealed_batch::SealedBatch;
+use test_support::seeds;
 
 use super::{GENESIS, SMALL, batches_of, contents, open, root};
 use crate::lossy::{LossyDisk, Power};
@@ -73,7 +74,7 @@ fn the_files_of_format_2_are_readable() {
     let (files, stored) = (Files::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tests/records/format-2"));
     let segments = segments_folder(&files.index, GENESIS);
     std::fs::create_dir(&segments).unwrap();
-    for path in stored.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
+    for path in test_support::files(&stored, ".z") {
         let name = path.file_stem().unwrap();
         let to = if name == FileKind::Records.name() { files.index.clone() } else { segments.join(name) };
         let bytes = miniz_oxide::inflate::decompress_to_vec_zlib(&std::fs::read(&path).unwrap()).unwrap();
@@ -153,7 +154,7 @@ fn a_reader_does_not_miss_a_segment_that_is_being_deleted() {
 #[test]
 fn flips_in_a_segment_are_refused_at_a_start() {
     let (files, draw) = (Files::filled(), &mut Draw::new(1));
-    let flips = if std::env::var_os("ALL_SEEDS").is_some() { 300 } else { 15 };
+    let flips = seeds(2, 15, 300);
     for (path, bytes) in files.segments() {
         let offsets: Vec<usize> = (0..flips).map(|_| draw.below(bytes.len() as u64) as usize).collect();
         for at in offsets.into_iter().chain([0, 15, bytes.len() - 1]) {
@@ -172,7 +173,8 @@ fn flips_in_a_segment_are_refused_or_harmless_while_it_is_open() {
     let (files, draw, mut refused) = (Files::filled(), &mut Draw::new(1), 0);
     let (records, segments) = (files.open().unwrap(), Vec::from_iter(files.segments()));
     let expected = (batches_of(5, 1..=12), Some(contents(&batches_of(5, 13..=13)[0])));
-    for _ in 0..60 {
+    let flips = seeds(12, 60, 60);
+    for _ in 0..flips {
         let (path, bytes) = &segments[draw.below(segments.len() as u64) as usize];
         let mut flipped = bytes.clone();
         flipped[draw.below(bytes.len() as u64) as usize] ^= 1 << draw.below(8);
@@ -189,7 +191,7 @@ fn flips_in_a_segment_are_refused_or_harmless_while_it_is_open() {
         std::fs::write(path, bytes).unwrap();
         records.reopen().unwrap();
     }
-    assert!(refused > 15, "{refused}");
+    assert!(refused > flips / 4, "{refused}");
 }
 
 #[test]

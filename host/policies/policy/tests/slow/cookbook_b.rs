@@ -4,10 +4,9 @@ use kernel::Digest;
 use kernel::policies::decide::{
     Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
 };
-use policy::{Admitted, admit};
 use proptest::prelude::*;
 
-use crate::guests::{engine, limits};
+use crate::guests::admitted;
 use crate::native;
 
 const LIDO_CSM: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/lido-csm.wasm");
@@ -137,10 +136,6 @@ impl Cluster {
         self.members.strikes = judgement.strikes;
         self.memory = judgement.memory;
     }
-}
-
-fn admitted(slot: Slot, component: &[u8], config: &str) -> Admitted {
-    admit(engine(), slot, component, config, &limits()).unwrap()
 }
 
 fn check_ban_policy(
