@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use test_support::seeds;
+
 use super::random::CommandGenerator;
 use super::world::{SimulatedRound, World};
 use crate::base::random::Random;
@@ -38,7 +40,7 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
     ];
     let mut case_counts: BTreeMap<&str, u32> = BTreeMap::new();
     let levels = [FeatureLevel(0), FeatureLevel::FIVE].into_iter().chain([FeatureLevel::NEWEST; 4]);
-    for (level, seed) in levels.zip(1..) {
+    for (level, seed) in levels.zip(1..).skip(seeds(5, 0, 0)) {
         let settings = Settings { interval_ms: 3_600_000, forget_days: 5, ..Settings::default() };
         let mut world = World::at_level(level, settings, &["flat", "strikes:2,3,5,60"]);
         let (mut generator, mut random) = (CommandGenerator(Random::new(seed)), Random::new(seed + 100));
@@ -63,8 +65,8 @@ fn previews_and_dry_runs_agree_with_what_then_happens() {
             }
         }
     }
-    // The test is meaningful only if each case had an effect several times.
-    assert!(case_counts.len() == 16 && case_counts.values().all(|count| *count >= 3), "{case_counts:?}");
+    // The test is meaningful only if each case had an effect.
+    assert!(case_counts.len() == 16 && case_counts.values().all(|count| *count >= seeds(1, 3, 3)), "{case_counts:?}");
 }
 
 /// A command about payouts, or about the members that wait for one. The common generator has few of these, or none.

@@ -1,6 +1,7 @@
 use alloc::boxed::Box;
 
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::clock::{Clock, Reading, StateTime};
 use super::*;
@@ -308,7 +309,7 @@ fn a_restore_with_a_wrong_clock_is_taken_back_too() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: proptest::test_runner::RngSeed::Fixed(5), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: seeds(4, 48, 48), rng_seed: proptest::test_runner::RngSeed::Fixed(5), ..ProptestConfig::default() })]
 
     /// The clock of a single super jumps about, and is right at the end.
     #[test]

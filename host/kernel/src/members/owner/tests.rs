@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::maintenance::MaintenanceError;
 use super::objection::ObjectionError;
@@ -118,6 +119,8 @@ fn requests_per_round_and_stored_windows_are_limited() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(seeds(32, 256, 256)))]
+
     #[test]
     fn a_window_is_accepted_exactly_if_no_30_days_exceed_the_quota(
         wanted in prop::collection::vec((1..80_usize, 1..7_usize), 1..30),

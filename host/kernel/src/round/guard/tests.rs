@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::*;
 use crate::policies::decide::presence;
@@ -143,6 +144,8 @@ fn a_member_that_two_supers_miss_is_not_disputed() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(seeds(32, 256, 256)))]
+
     #[test]
     fn the_guard_result_follows_from_the_report_alone(
         letters in proptest::collection::vec("[smv-]{40}", 1..4),

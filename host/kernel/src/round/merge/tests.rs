@@ -1,6 +1,7 @@
 use alloc::collections::BTreeSet;
 
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::*;
 use crate::Signature;
@@ -329,6 +330,8 @@ fn an_invalid_column_is_named_in_the_error() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(seeds(32, 256, 256)))]
+
     /// Compares merging with a model: up to eight seats, and any mix of queues, queue states and grace periods.
     #[test]
     fn merging_agrees_with_a_model_of_sets(

@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use test_support::seeds;
 
 use super::report::combine_pings;
 use super::*;
@@ -525,6 +526,8 @@ impl Model {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(seeds(32, 256, 256)))]
+
     #[test]
     fn the_walk_agrees_with_the_model(
         len in 1_u8..12,

@@ -8,6 +8,7 @@ use openraft::StorageHelper;
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use store::Disk;
 use store::lossy::{Failure, LossyDisk, Power};
+use test_support::seeds;
 
 use super::Disks;
 use super::order::{append, apply, commit, entry, index};
@@ -33,7 +34,7 @@ async fn after_a_power_cut_at_any_write_the_log_restores_the_state() {
     let mut undisturbed = Disks::memory().start(BlockingMode::Inline);
     apply(&mut undisturbed, 0..LAST + 1).await.unwrap();
     let expected: State = undisturbed.machine.read(Clone::clone);
-    for cut in 1.. {
+    for cut in (1..).step_by(seeds(11, 1, 1)) {
         let (power, mut random) = (Arc::new(Power::default()), Random::new(cut));
         let (log, state) = (LossyDisk::new(&power), LossyDisk::new(&power));
         let disks = Disks { log: Disk::lossy(&log), state: Disk::lossy(&state) };

@@ -147,7 +147,7 @@ pub(crate) mod check {
         decode: impl Fn(&[u8]) -> Result<T, StoreError>,
         fixture: &str,
     ) {
-        for seed in 0..200 {
+        for seed in 0..test_support::seeds(20, 200, 200) {
             let value = make(&mut Draw::new(seed));
             let bytes = encode(&value).unwrap();
             assert_eq!(decode(&bytes).unwrap(), value, "seed {seed}");

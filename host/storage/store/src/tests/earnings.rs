@@ -8,6 +8,7 @@ use kernel::{
     Amount, Command, Compensation, FeatureLevel, Genesis, LineKind, NodeId, Operation, Points, Restore, RoundId,
     RowWrite, Super, testing,
 };
+use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::{Player, Step};
@@ -171,7 +172,7 @@ fn any_period_is_exact_while_its_rounds_are_stored_and_says_so_if_it_is_not() {
     let (story, draw) = (Story::week(), &mut Draw::new(1));
     let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default()));
     let mut divided = 0;
-    for _ in 0..60 {
+    for _ in 0..seeds(10, 60, 60) {
         let edges_ms = story.any_edges(draw);
         story.assert_exact(&full, &edges_ms);
         divided += story.check(&small, &edges_ms).iter().filter(|found| found.contains(&Caveat::DividedSum)).count();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kernel::{ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, RaiseLevel, Restore, Super};
 use redb::ReadableDatabase as _;
+use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::{Player, Step};
@@ -261,7 +262,8 @@ fn after_a_power_cut_the_store_has_the_old_state_or_the_snapshot() {
     store.install(&packed, &cluster(&player), new.0.applied).unwrap();
     let operations = power.operations() - before_install;
     let (mut draw, mut seen) = (Draw::new(3), [0, 0]);
-    for at in 1..=operations {
+    // The last operations decide which state remains.
+    for at in (1..=operations).filter(|at| at % seeds(17, 1, 1) == 0 || at + 4 > operations) {
         let power = Arc::new(Power::default());
         let (lossy, store) = run(&power);
         power.fail_at(at, Failure::PowerCut);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{LogIndex, State};
+use test_support::seeds;
 
 use super::player::Player;
 use super::{PLENTY, commit};
@@ -37,7 +38,7 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
             assert_eq!(store.store_keyframe().unwrap(), stored, "a keyframe is stored once");
         }
     }
-    for (index, expected) in past.iter().filter(|(index, _)| index.0 % 7 == 0 || index.0 % 90 < 2) {
+    for (index, expected) in past.iter().filter(|(index, _)| index.0 % seeds(97, 7, 7) == 0 || index.0 % 90 < 2) {
         assert_state_at(&store, *index, expected);
     }
     assert_eq!(
@@ -76,7 +77,7 @@ fn states_from_before_the_stored_history_are_unavailable() {
         "{first_available} {oldest}"
     );
     assert!(
-        (first_available..=player.state.meta.applied.0).step_by(40).all(is_available),
+        (first_available..=player.state.meta.applied.0).step_by(seeds(200, 40, 40)).all(is_available),
         "{first_available} {oldest}"
     );
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kernel::LogIndex;
+use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::Player;
@@ -69,7 +70,7 @@ fn a_power_cut_during_compaction_loses_nothing_and_the_next_start_continues() {
     let start = power.operations();
     assert!(shrink(&Disk::lossy(&full.copy())).unwrap() > 0);
     let (operations, draw) = (power.operations() - start, &mut Draw::new(1));
-    for at in (1..=8).map(|eighth| operations * eighth / 9) {
+    for at in seeds(6..=6, 1..=8, 1..=8).map(|eighth| operations * eighth / 9) {
         let lossy = full.copy();
         let disk = Disk::lossy(&lossy);
         power.fail_at(at, Failure::PowerCut);

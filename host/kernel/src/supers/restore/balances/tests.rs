@@ -1,5 +1,7 @@
 use std::collections::BTreeMap;
 
+use test_support::seeds;
+
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::base::random::Random;
@@ -73,7 +75,7 @@ fn move_points(world: &mut World, random: &mut Random, number: usize) -> (u8, [i
 
 #[test]
 fn any_backup_with_any_files_has_each_point_of_both_once() {
-    for seed in 0..4 {
+    for seed in 0..seeds(1, 4, 4) {
         let (mut random, mut first) = (Random::new(seed), World::create(Settings::default(), &[]));
         first.checks_proofs = true;
         // Each copy of the cluster comes with the movements that it knows, by their numbers.

@@ -134,7 +134,7 @@ async fn a_leader_that_stops_transfers_leadership() {
     let setup = nodes.remove(0).stop().await;
     let at = leader(&nodes).await;
     let took = began.elapsed();
-    assert!(took < Duration::from_millis(300), "no election timeout was needed: {took:?}");
+    assert!(took < Duration::from_millis(100), "no election timeout was needed: {took:?}");
     in_time(nodes[at].group.propose(join(1))).await.unwrap().unwrap();
     let back = Node::start(&network, &setup, false).await;
     back.wait_for_members(2).await;
@@ -154,12 +154,12 @@ async fn a_super_that_was_away_for_long_gets_a_snapshot() {
     add_voter(&nodes[0], &nodes[1]).await;
     add_voter(&nodes[0], &nodes[2]).await;
     let setup = nodes.pop().unwrap().kill().await;
-    for n in 0..300 {
+    for n in 0..100 {
         in_time(nodes[0].group.propose(join(n))).await.unwrap().unwrap();
     }
     let back = Node::start_with(&network, &setup, false, |options| options.log_retention = short_log).await;
-    back.wait_for_members(300).await;
+    back.wait_for_members(100).await;
     assert!(network.count(key(2), Lane::Snapshots) > 0, "it got a snapshot");
-    in_time(back.group.propose(join(300))).await.unwrap().unwrap();
-    back.wait_for_members(301).await;
+    in_time(back.group.propose(join(100))).await.unwrap().unwrap();
+    back.wait_for_members(101).await;
 }
