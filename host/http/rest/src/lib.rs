@@ -11,6 +11,7 @@
 //! handler runs. Clients without a token can at most read, send signed data and, if `records.raw` is `open`, submit
 //! unsigned records.
 #![forbid(unsafe_code)]
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 pub mod access;
 pub mod admin_socket;

@@ -6,6 +6,7 @@
 //!
 //! Invariant: each change of the cluster is an entry in the log, and the response is sent when the entry is durable.
 #![forbid(unsafe_code)]
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 mod access;
 mod cluster;

@@ -1,4 +1,5 @@
 //! The route that submits a record.
+#![allow(unused_qualifications, reason = "the macros that describe routes generate full paths")]
 
 use std::sync::LazyLock;
 use std::time::Duration;
