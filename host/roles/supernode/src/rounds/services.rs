@@ -1,7 +1,6 @@
 //! Commits the services of followers that connected before the cluster had the feature level for them.
 
 use kernel::checks::service::Service;
-use kernel::policies::decide::Slot;
 use kernel::{Command, Join, NodeId, Rule};
 
 use super::main_loop::{Supernode, TaskResult};
