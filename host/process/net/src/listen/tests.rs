@@ -74,7 +74,7 @@ async fn connections_that_never_finish_a_request_are_closed() {
         sockets.push((request_start, socket));
     }
     // Skips the time that a connection gets for closing. If the server is late, the test only takes longer.
-    tokio::time::sleep(3 * SHORT.first_bytes_timeout).await;
+    sleep(3 * SHORT.first_bytes_timeout).await;
     tokio::time::pause();
     tokio::time::advance(CLOSE_WITHIN).await;
     tokio::time::resume();
