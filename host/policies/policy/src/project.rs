@@ -211,7 +211,7 @@ fn rust(slot: Slot, name: &str) -> Result<Files, ProjectError> {
 
 fn c(slot: Slot, name: &str) -> Files {
     let template = template(slot, Language::C);
-    let manifest = template.manifest.replace("sdk = \"../../sdk-c\"\nwit = \"../../../../wit/policy.wit\"\n", "");
+    let manifest = template.manifest.replace("sdk = \"../../sdk-c\"\nwit = \"../../../wit/policy.wit\"\n", "");
     let mut files = vec![
         ("pingward.toml".into(), manifest.replace(cases(slot).0, name)),
         ("rule.c".into(), template.source.into()),
@@ -226,7 +226,7 @@ fn c(slot: Slot, name: &str) -> Files {
 fn javascript(slot: Slot, name: &str) -> Files {
     let template = template(slot, Language::JavaScript);
     let manifest =
-        template.manifest.replace("    \"sdk\": \"../../sdk-js\",\n    \"wit\": \"../../../../wit/policy.wit\",\n", "");
+        template.manifest.replace("    \"sdk\": \"../../sdk-js\",\n    \"wit\": \"../../../wit/policy.wit\",\n", "");
     let lock = include_str!("../embedded/plugins/templates/ban-js/package-lock.json");
     let mut files = vec![
         ("package.json".into(), manifest.replace(cases(slot).0, name)),
