@@ -432,8 +432,9 @@ proptest! {
         }
         sim.run(died_us);
         sim.set_behaviour(7, if mute { Behaviour::Mute } else { Behaviour::Dead });
-        sim.run(200 * I);
-        prop_assert!(sim.rounds.len() >= 195, "{}", sim.rounds.len());
+        let rounds = seeds(40, 200, 200);
+        sim.run(rounds * I);
+        prop_assert!(sim.rounds.len() as u64 >= rounds - 5, "{}", sim.rounds.len());
         for i in (0..20).filter(|i| *i != 7) {
             // Round 1 was opened before any member was in the queue.
             let was_up = sim.presence_history(i).all(|(_, presence)| presence == Presence::Up);

@@ -38,10 +38,10 @@ const POLICIES: [&str; 12] = [
 ];
 
 /// The test is meaningful only if its commands cause each of these [`cases`].
-const COMMON_CASES: &str = "settled, stale, joined, slow down, outdated, banned, excluded, readmitted, claimed, \
-    overclaim, stale sequence, expired, fault, closed, forgotten";
+const COMMON_CASES: &str = "settled, stale, joined, full, outdated, excluded, readmitted, claimed, overclaim, expired, \
+    fault, returned, held, active, ask, closed, forgotten, paid out";
 /// Only a long run is sure to cause these.
-const RARE_CASES: &str = "full, returned, held, deferred, active, ask, lifted, paid out, closed before";
+const RARE_CASES: &str = "slow down, banned, stale sequence, deferred, lifted, closed before";
 
 fn commands() -> u32 {
     seeds(2_000, 50_000, 50_000)

@@ -1,3 +1,5 @@
+use test_support::seeds;
+
 use super::*;
 use crate::base::random::Random;
 use crate::members::Member;
@@ -53,7 +55,7 @@ fn chances_follow_from_the_hours_up_and_down() {
 fn the_summary_agrees_with_a_list_of_all_rounds() {
     let (mut world, mut random) = (cluster(), Random::new(1));
     let (mut rounds, mut is_down) = (Vec::new(), false);
-    for step in 0..4_000 {
+    for step in 0..seeds(1_000, 4_000, 4_000) {
         let mut below = |limit: u64| random.next_u64() % limit;
         world.now_ms += match step {
             3_500 => 1_000 * HOUR_MS,

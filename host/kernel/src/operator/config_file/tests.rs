@@ -1,5 +1,7 @@
 //! A number stands for a policy and for the value of a setting, and each step changes both. 0 is a file without them.
 
+use test_support::seeds;
+
 use super::*;
 use crate::base::limits::FILE_VERSIONS;
 use crate::base::random::Random;
@@ -307,7 +309,7 @@ fn the_history_is_bounded_and_a_deletion_stays_a_return() {
 /// A person commits files, which reach each super in order, but late and with gaps.
 #[test]
 fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
-    for (seed, size) in (0..24).zip([1, 3, 5].into_iter().cycle()) {
+    for (seed, size) in (0..seeds(3, 24, 24)).zip([1, 3, 5].into_iter().cycle()) {
         let (mut random, mut group) = (Random::new(seed), Group::new(size));
         let (mut commits, mut reached, mut asked, mut steps) = (vec![1], vec![0; size], 1, Vec::new());
         let mut overruled = None;

@@ -1,6 +1,7 @@
 use kernel::Digest;
 use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
 use policy::{CHECKS, Findings, admit, inspect, prepare};
+use test_support::seeds;
 
 use crate::guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};
 
@@ -90,8 +91,11 @@ fn other_files_are_identified() {
 
 #[test]
 fn flipped_bytes_never_crash_the_host() {
-    for at in (8..BAN_STRIKES.len()).step_by(BAN_STRIKES.len() / 24) {
-        let mut bytes = BAN_STRIKES.to_vec();
+    // Each copy of a real policy takes seconds to compile.
+    let small = valid_guest().build();
+    let component = seeds(small.as_slice(), BAN_STRIKES, BAN_STRIKES);
+    for at in (8..component.len()).step_by(component.len() / 24) {
+        let mut bytes = component.to_vec();
         bytes[at] ^= 0x55;
         // A flipped byte in a name or a string gives another valid policy.
         if let Err(findings) = admit_ban(&bytes) {

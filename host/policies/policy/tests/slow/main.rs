@@ -1,4 +1,4 @@
-//! Tests that need clang, or compile the cookbook or the interpreter of JavaScript. `cargo test` does not run them;
+//! Tests that need clang, or compile the cookbook or large components. `cargo test` does not run them;
 //! `.ci/run slow` does.
 #![allow(
     missing_docs,
@@ -22,3 +22,4 @@ mod cookbook_a;
 mod cookbook_b;
 mod cookbook_checks;
 mod languages;
+mod metering;

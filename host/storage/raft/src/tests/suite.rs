@@ -1,4 +1,6 @@
 //! openraft's test suite for storage, on disk and in memory, with and without a thread.
+//!
+//! The clock is paused, because the suite sleeps for stores that purge in the background.
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
@@ -28,17 +30,17 @@ impl StoreBuilder<Types, Log, Machine, TempDir> for Builder {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stores_on_disk_pass_openrafts_tests() {
     Suite::test_all(Builder { on_disk: true, blocking: BlockingMode::OnThreads }).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stores_in_memory_pass_openrafts_tests() {
     Suite::test_all(Builder { on_disk: false, blocking: BlockingMode::OnThreads }).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stores_without_threads_pass_openrafts_tests() {
     Suite::test_all(Builder { on_disk: false, blocking: BlockingMode::Inline }).await.unwrap();
 }

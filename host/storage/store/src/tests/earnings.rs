@@ -1,6 +1,7 @@
 //! The sums of periods equal those of a model, or have a caveat, whatever has happened to history.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use kernel::points::ledger::Account;
 use kernel::time::{AdjustTime, ClockOffsets};
@@ -24,6 +25,7 @@ const MINUTE_MS: u64 = 60_000;
 const MIDNIGHTS: [u64; 5] = [0, 23 * 60, 18 * 60 + 30, 18 * 60 + 15, 3 * 60 + 30];
 
 /// A cluster and the commands that led to it.
+#[derive(Clone)]
 struct Story {
     player: Player,
     steps: Vec<Step>,
@@ -37,6 +39,11 @@ impl Story {
 
     /// About six days.
     fn week() -> Self {
+        static WEEK: LazyLock<Story> = LazyLock::new(Story::play_week);
+        WEEK.clone()
+    }
+
+    fn play_week() -> Self {
         let mut story = Self::new(Player::with_members(11, 40));
         story.play(400);
         // Random commands rarely lead to compensations and penalties.
@@ -111,7 +118,7 @@ impl Story {
         for (caveats, end_ms) in caveats.iter_mut().zip(&edges_ms[1..]) {
             assert_eq!(caveats.remove(&Caveat::Open), *end_ms > self.player.state.meta.stamp_ms);
         }
-        for (earner, income) in earners.into_iter().zip(income) {
+        for (earner, income) in earners.into_iter().zip(income).step_by(seeds(5, 1, 1)) {
             for (at, expected) in self.model(earner, edges_ms).into_iter().enumerate() {
                 assert!(income[at] == expected || !caveats[at].is_empty(), "{at}: {:?}, not {expected:?}", income[at]);
             }
@@ -172,7 +179,7 @@ fn any_period_is_exact_while_its_rounds_are_stored_and_says_so_if_it_is_not() {
     let (story, draw) = (Story::week(), &mut Draw::new(1));
     let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default()));
     let mut divided = 0;
-    for _ in 0..seeds(10, 60, 60) {
+    for _ in 0..60 {
         let edges_ms = story.any_edges(draw);
         story.assert_exact(&full, &edges_ms);
         divided += story.check(&small, &edges_ms).iter().filter(|found| found.contains(&Caveat::DividedSum)).count();

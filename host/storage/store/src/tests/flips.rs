@@ -27,7 +27,7 @@ use crate::{
 const HEADER_BYTES: usize = 320;
 
 fn flips() -> u64 {
-    seeds(8, 60, 1_000)
+    seeds(24, 60, 1_000)
 }
 
 /// A file in a temporary folder, as a stop and as `kill -9` leave it.

@@ -263,7 +263,7 @@ fn after_a_power_cut_the_store_has_the_old_state_or_the_snapshot() {
     let operations = power.operations() - before_install;
     let (mut draw, mut seen) = (Draw::new(3), [0, 0]);
     // The last operations decide which state remains.
-    for at in (1..=operations).filter(|at| at % seeds(17, 1, 1) == 0 || at + 4 > operations) {
+    for at in (1..=operations).filter(|at| at % seeds(7, 1, 1) == 0 || at + 4 > operations) {
         let power = Arc::new(Power::default());
         let (lossy, store) = run(&power);
         power.fail_at(at, Failure::PowerCut);

@@ -32,6 +32,7 @@ pub(crate) struct Step {
 }
 
 /// Generates random commands and applies them to its state.
+#[derive(Clone)]
 pub(crate) struct Player {
     pub(crate) state: State,
     pub(crate) draw: Draw,

@@ -5,6 +5,7 @@ use kernel::{
     ChangeLogEntry, Command, LedgerLine, LineKind, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord,
     RowWrite, Standing,
 };
+use test_support::seeds;
 
 use super::player::Player;
 use super::{PLENTY, commit};
@@ -25,7 +26,7 @@ fn store_and_model() -> (Store, Model, Player) {
     let (mut player, mut steps) = Player::with_members(11, 40);
     let mut model = Model::default();
     steps.extend((0..900).map(|_| player.step()));
-    for batch in steps.chunks(7) {
+    for batch in steps.chunks(seeds(70, 7, 7)) {
         commit(&store, batch).unwrap();
         for step in batch {
             if step.accepted && matches!(step.entry.command, Command::Settle(_)) {
@@ -160,7 +161,7 @@ fn changes_are_read_in_pages() {
 fn the_lines_of_an_account_add_up_to_its_balance() {
     let (store, model, player) = store_and_model();
     let mut rewards = 0;
-    for (node_id, member) in player.state.members.iter() {
+    for (node_id, member) in player.state.members.iter().step_by(seeds(16, 1, 1)) {
         let number = Some(member.profile.number);
         let lines = read_all_pages(BEFORE_ALL_LINES, |seek| store.lines(*node_id, number, seek, 3).unwrap());
         assert!(lines.is_sorted_by_key(|item| LineKey::of_line(&item.line)));

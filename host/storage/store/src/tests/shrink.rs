@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::LogIndex;
+use kernel::{Chunk, Command, LogIndex};
 use test_support::seeds;
 
 use super::draw::Draw;
@@ -29,8 +29,13 @@ fn a_lowered_limit_of_history_returns_the_disk_space() {
     let mut store = Store::open(&disk, PLENTY).unwrap();
     let (mut player, steps) = Player::with_members(1, 300);
     commit(&store, &steps).unwrap();
+    // Random bytes fill history much faster than rounds do.
+    let bytes = (0..1_000).flat_map(|_| player.draw.digest().0).collect();
+    let filler = Command::Chunk(Chunk { component: player.draw.digest(), size: 0, offset: 0, bytes });
     while store.history_bytes().unwrap() < 5 << 20 {
-        commit(&store, &(0..50).map(|_| player.settle()).collect::<Vec<_>>()).unwrap();
+        let mut steps = vec![player.apply(filler.clone())];
+        steps.extend((0..seeds(1, 50, 50)).map(|_| player.settle()));
+        commit(&store, &steps).unwrap();
     }
     let oldest = store.oldest_round().unwrap();
     store.shrink().unwrap();

@@ -1,7 +1,10 @@
 //! Accounts stay complete when their rounds are deleted, and when their members are removed.
 
+use std::sync::LazyLock;
+
 use kernel::points::ledger::Account;
 use kernel::{Command, Leave, LineKind, NodeId, Operation, RoundId, RowWrite};
+use test_support::seeds;
 
 use super::player::{Player, Step};
 use super::reads::{BEFORE_ALL_LINES, read_all_pages};
@@ -14,17 +17,24 @@ pub(super) const SMALL: u64 = 100_000;
 
 /// Nine days of a cluster.
 pub(super) fn nine_days() -> (Player, Vec<Step>) {
-    let (mut player, mut steps) = Player::with_members(11, 40);
-    for _ in 0..900 {
-        player.now_ms += DAY_MS / 100;
-        steps.push(player.step());
-    }
-    (player, steps)
+    static PLAYED: LazyLock<(Player, Vec<Step>)> = LazyLock::new(|| {
+        let (mut player, mut steps) = Player::with_members(11, 40);
+        for _ in 0..900 {
+            player.now_ms += DAY_MS / 100;
+            steps.push(player.step());
+        }
+        (player, steps)
+    });
+    PLAYED.clone()
 }
+
+/// [`nine_days`] with all history and with a [`SMALL`] one, for tests that only read.
+static STORES: LazyLock<[Store; 2]> =
+    LazyLock::new(|| [PLENTY, SMALL].map(|bytes| stored(&nine_days().1, bytes, StatementLimits::default())));
 
 pub(super) fn stored(steps: &[Step], history_bytes: u64, limits: StatementLimits) -> Store {
     let store = Store::open(&Disk::memory(), history_bytes).unwrap().with_statement_limits(limits);
-    steps.chunks(7).for_each(|batch| commit(&store, batch).unwrap());
+    steps.chunks(seeds(28, 7, 7)).for_each(|batch| commit(&store, batch).unwrap());
     store
 }
 
@@ -46,8 +56,8 @@ fn richest(player: &Player) -> NodeId {
 
 #[test]
 fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
-    let (player, steps) = nine_days();
-    let [full, small] = [PLENTY, SMALL].map(|bytes| stored(&steps, bytes, StatementLimits::default()));
+    let (player, _) = nine_days();
+    let [full, small] = &*STORES;
     assert!(small.oldest_round().unwrap() > Some(RoundId(150)));
     assert_eq!(small.lines_since().unwrap(), full.lines_since().unwrap());
     let by_day = |lines: &[AccountLine]| {
@@ -58,10 +68,10 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
         sums
     };
     let mut sums = 0;
-    for (node, member) in player.state.members.iter().step_by(5) {
-        let lines = account(&small, &player, *node);
+    for (node, member) in player.state.members.iter().step_by(seeds(20, 5, 5)) {
+        let lines = account(small, &player, *node);
         assert_eq!(earned(&lines, *node), member.hot.earned.0);
-        assert_eq!(by_day(&lines), by_day(&account(&full, &player, *node)));
+        assert_eq!(by_day(&lines), by_day(&account(full, &player, *node)));
         for item in &lines {
             let (start, end) = small.line_keys_between(item.line.now_ms, item.line.now_ms + 1).unwrap();
             assert!(start < LineKey::of_line(&item.line) && LineKey::of_line(&item.line) <= end);
@@ -73,18 +83,18 @@ fn each_day_has_the_same_points_after_its_rounds_are_deleted() {
 
 #[test]
 fn a_position_from_before_rounds_were_added_up_expires_or_gives_the_right_sum() {
-    let (player, steps) = nine_days();
-    let [before, after] = [PLENTY, SMALL].map(|bytes| stored(&steps, bytes, StatementLimits::default()));
+    let (player, _) = nine_days();
+    let [before, after] = &*STORES;
     let (mut expired_at_claims, mut continued) = (0, 0);
-    for (node, member) in player.state.members.iter().step_by(5) {
+    for (node, member) in player.state.members.iter().step_by(seeds(20, 5, 5)) {
         let page = |store: &Store, position, limit| {
             let read = |seek| store.lines(*node, Some(member.profile.number), seek, limit);
             store.continue_account(Some(Seek::After(position)), read).unwrap()
         };
         let (mut position, mut sum) = (BEFORE_ALL_LINES, 0);
-        while let Some(crate::Page { items, next: Some(next), .. }) = page(&before, position, 1) {
+        while let Some(crate::Page { items, next: Some(next), .. }) = page(before, position, 1) {
             (position, sum) = (next, sum + earned(&items, *node));
-            if let Some(rest) = page(&after, position, 1_000) {
+            if let Some(rest) = page(after, position, 1_000) {
                 assert_eq!(sum + earned(&rest.items, *node), member.hot.earned.0);
                 continued += 1;
             } else {
@@ -100,20 +110,20 @@ fn old_days_are_deleted_by_age_and_by_size() {
     let (player, steps) = nine_days();
     let defaults = StatementLimits::default();
     let age = |store: &Store| (player.state.meta.stamp_ms - store.lines_since().unwrap().unwrap().now_ms) / DAY_MS;
+    let [full, all] = &*STORES;
     let three = stored(&steps, SMALL, StatementLimits { days: 3, ..defaults });
     let last_deleted = RoundId(three.lines_since().unwrap().unwrap().round.unwrap().0 - 1);
-    let last_deleted = stored(&steps, PLENTY, defaults).round(last_deleted).unwrap().unwrap();
+    let last_deleted = full.round(last_deleted).unwrap().unwrap();
     assert!(age(&three) < 4 && player.state.meta.stamp_ms - last_deleted.now_ms >= 3 * DAY_MS);
     let bytes = |store: &Store| {
         let reader = redb::ReadableDatabase::begin_read(&store.database).unwrap();
         crate::rows::file_format::read_history_size(&reader).unwrap().statements.unwrap()
     };
-    let all = stored(&steps, SMALL, defaults);
     // Subtotals are deleted first, and take most of the space.
-    let max_bytes = bytes(&all) / 8;
+    let max_bytes = bytes(all) / 8;
     let part = stored(&steps, SMALL, StatementLimits { max_bytes, ..defaults });
     assert!((max_bytes / 2..=max_bytes).contains(&bytes(&part)), "{} of {max_bytes}", bytes(&part));
-    assert!(age(&part) < age(&all));
+    assert!(age(&part) < age(all));
     let none = stored(&steps, SMALL, StatementLimits { days: 0, ..defaults });
     assert_eq!(none.lines_since().unwrap(), none.rounds_since().unwrap());
     assert_eq!(bytes(&none), 0);

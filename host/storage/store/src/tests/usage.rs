@@ -2,6 +2,7 @@
 
 use kernel::RoundId;
 use kernel::history_reach::{HistoryDemand, Reach};
+use test_support::seeds;
 
 use super::commit;
 use super::player::{Player, Step};
@@ -9,9 +10,9 @@ use crate::{Disk, Store};
 
 #[test]
 fn the_capacity_that_a_young_history_predicts_is_what_it_holds_later() {
-    check_prediction(Player::with_members(1, 60), 300_000);
+    check_prediction(Player::with_members(1, 60), seeds(100_000, 300_000, 300_000));
     // These rounds are so large that they are stored in pieces.
-    check_prediction(Player::with_members(1, 500), 900_000);
+    check_prediction(Player::with_members(1, 500), seeds(300_000, 900_000, 900_000));
 }
 
 fn check_prediction((mut player, steps): (Player, Vec<Step>), limit: u64) {

@@ -242,7 +242,7 @@ async fn assert_left_group(removed: &Node, rest: &[Node]) {
     in_time(rest[at].group.propose(join(40))).await.unwrap().unwrap();
     let (term, index) = (rest[at].group.leadership().borrow().term, rest[at].group.applied().borrow().index);
     // This is long enough for the removed super to propose commands or to start an election, if it wrongly still did.
-    tokio::time::sleep(Duration::from_secs(30)).await;
+    tokio::time::sleep(Duration::from_secs(test_support::seeds(5, 30, 30))).await;
     for node in rest {
         in_time(node.group.linearizable()).await.unwrap();
         let meta = node.group.read(|state| state.meta.clone());

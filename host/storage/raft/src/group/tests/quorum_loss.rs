@@ -19,7 +19,7 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
     in_time(nodes[slow].wait_for_members(1)).await;
     in_time(nodes[slow].group.propose(join(8))).await.unwrap().unwrap();
     let stable_term = nodes[other].group.leadership().borrow().term;
-    tokio::time::sleep(Duration::from_secs(60)).await;
+    tokio::time::sleep(Duration::from_secs(test_support::seeds(10, 60, 60))).await;
     assert_eq!(
         nodes[other].group.leadership().borrow().term,
         stable_term,

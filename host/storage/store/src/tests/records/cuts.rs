@@ -261,7 +261,7 @@ fn data_that_a_start_finds_in_the_cache_survives_a_later_power_cut() {
 #[test]
 fn a_full_disk_loses_nothing() {
     let run = |seed| crash_repeatedly(seed, Ending::FullDisk, 8).unwrap_or_else(|what| panic!("seed {seed}: {what}"));
-    let disks = seeds(2, 20, 20);
+    let disks = seeds(10, 20, 20);
     let signed: usize = (0..disks).map(|seed| run(seed).0).sum();
     assert!(signed as u64 > 10 * disks, "{signed} signed");
 }
