@@ -20,9 +20,13 @@ fn a_busy_node_is_profiled_without_a_restart() {
             let arguments = ["profile", kind, "--seconds", "1", "--out", "p.svg", "--output", "json"];
             let output = std::thread::scope(|threads| {
                 let command = threads.spawn(|| run(&site.folder, &arguments));
-                while !command.is_finished() {
-                    get(&site.api, "/v1/settings");
-                }
+                // Requests without pauses would slow the node, which reads its symbols for most of this time.
+                until("the end of the command", || {
+                    for _ in 0..10 {
+                        get(&site.api, "/v1/settings");
+                    }
+                    command.is_finished().then_some(())
+                });
                 command.join().unwrap()
             });
             let summary: Value = serde_json::from_slice(&output.stdout).ok()?;

@@ -177,6 +177,8 @@ pub struct Options {
     pub scenario: Scenario,
     /// Simulated time until faults stop, µs; 0 = the scenario's default.
     pub length_us: Micros,
+    /// Rounds after the faults in which the cluster must recover; 0 = the scenario's default.
+    pub recovery_rounds: u64,
     /// Whether owners set payout addresses, and the operator closes payouts, in addition to the scenario.
     pub closes_payouts: bool,
     /// Number of followers in a script; 0 = eight.

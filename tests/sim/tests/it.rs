@@ -10,21 +10,26 @@ fn check(options: Options) -> RunResult {
     result
 }
 
+/// A minute of random faults, and as little time to recover as a script has.
+fn short(scenario: Scenario) -> Options {
+    Options { scenario, length_us: 60 * S, recovery_rounds: 25, ..Options::default() }
+}
+
 #[test]
 fn a_run_with_the_model_of_raft_repeats_and_keeps_all_invariants() {
-    let options = Options { length_us: 60 * S, ..Options::default() };
+    let options = short(Scenario::Randomized);
     assert_eq!(check(options).digest, check(options).digest);
 }
 
 #[test]
 fn a_run_with_checks_of_services_keeps_all_invariants() {
-    let result = check(Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() });
+    let result = check(short(Scenario::Services));
     assert!(result.counts.get("checks passed") > Some(&1_000), "{:#?}", result.counts);
 }
 
 #[test]
 fn a_mixed_pool_keeps_all_invariants_and_pays_only_claimed_rows() {
-    let services = Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() };
+    let services = short(Scenario::Services);
     let counts = check(Options { listed: 8, closes_payouts: true, ..services }).counts;
     for counter in ["listed, claimed and up", "listed, unclaimed and up", "listed members returned", "rows paid out"] {
         assert!(counts.get(counter) > Some(&1), "{counter}: {counts:#?}");
@@ -33,8 +38,7 @@ fn a_mixed_pool_keeps_all_invariants_and_pays_only_claimed_rows() {
 
 #[test]
 fn a_run_with_the_real_raft_keeps_all_invariants_and_pays_every_point_once() {
-    let result =
-        check(Options { scenario: Scenario::Real, length_us: 160 * S, closes_payouts: true, ..Options::default() });
+    let result = check(Options { length_us: 160 * S, closes_payouts: true, ..short(Scenario::Real) });
     for counter in ["rows paid out", "payouts repeated", "stored payouts compared"] {
         assert!(result.counts.get(counter) > Some(&10), "{counter}: {:#?}", result.counts);
     }
@@ -43,7 +47,7 @@ fn a_run_with_the_real_raft_keeps_all_invariants_and_pays_every_point_once() {
 
 #[test]
 fn only_followers_with_an_invitation_join_a_closed_network() {
-    let result = check(Options { scenario: Scenario::Invitations, length_us: 60 * S, ..Options::default() });
+    let result = check(short(Scenario::Invitations));
     for counter in ["joins with an invitation", "refusals without an invitation", "refusals of false invitations"] {
         assert!(result.counts.get(counter) > Some(&1), "{counter}: {:#?}", result.counts);
     }

@@ -100,7 +100,7 @@ fn an_error_shows_the_operations_around_it() {
 
 #[test]
 fn a_history_that_is_too_complex_is_not_accepted() {
-    let mut history: Vec<Op> = (0..30).map(|at| unanswered_add(1 << (at % 8), 0)).collect();
+    let mut history: Vec<Op> = (0..STATES).map(|at| unanswered_add(1 << (at % 8), 0)).collect();
     history.push(read(1, 2, 255));
     history.push(read(3, 4, 1));
     assert!(matches!(check(&Adder, &history), Err(CheckError::TooLarge(_))));

@@ -126,6 +126,9 @@ impl Plan {
             let usual = Settings::for_interval(settings.interval_ms);
             (settings.moves_bp, settings.moves_rounds) = (usual.moves_bp, usual.moves_rounds);
         }
+        if options.recovery_rounds > 0 {
+            recovery_rounds = options.recovery_rounds;
+        }
         let length_us = if options.length_us > 0 { options.length_us } else { default_length_us };
         Self {
             supers,

@@ -265,7 +265,8 @@ mod tests {
         assert!(failure.message.contains("lines.csv:2: points `one`"), "{failure}");
         std::fs::write(&file, "node,points,round,reason\n").unwrap();
         assert_eq!(read(&file).unwrap_err().message, "the file has no lines");
-        std::fs::write(&file, "a,1,1,x\n".repeat(COMPENSATIONS + 1)).unwrap();
+        // With a declared separator, the long file is split only once.
+        std::fs::write(&file, format!("sep=,\n{}", "a,1,1,x\n".repeat(COMPENSATIONS + 1))).unwrap();
         assert!(read(&file).unwrap_err().message.contains("split it"));
         assert!(read(&dir.path().join("none")).unwrap_err().message.starts_with("the file cannot be read"));
     }
