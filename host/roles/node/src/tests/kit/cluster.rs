@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use config::{Config, PeerAddress, Role};
+use futures_util::FutureExt as _;
 use kernel::{Operation, Reply, RoundId, Settings, testing};
 use net::keys::NodeKey;
 use server::Node;
@@ -10,7 +11,7 @@ use supernode::group::{Disks, Group};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use super::{HANG, follower_key, group, start_super};
+use super::{HANG, end, follower_key, group, start_super};
 use crate::StartOptions;
 
 /// With the default, a busy machine causes elections, and idle supers take the processor from other tests.
@@ -159,12 +160,17 @@ impl TestCluster {
         self.dir.path().join(name)
     }
 
-    /// Stops all running supers.
+    /// Ends all running supers, none of which may have failed. The leader of a group is killed, because it would wait
+    /// five seconds for a stopped super to take over.
     pub async fn stop(self) {
-        for supernode in self.supers {
-            if let Some(node) = supernode.node {
-                node.stop().await.unwrap();
-            }
+        let is_group = self.supers.len() > 1;
+        let nodes = self.supers.into_iter().filter_map(|supernode| supernode.node);
+        let (leaders, others): (Vec<_>, Vec<_>) =
+            nodes.partition(|node| is_group && group(node).leadership().borrow().leader == Some(node.context().node));
+        end(others).await;
+        for leader in leaders {
+            assert_eq!(leader.wait_until_failed().now_or_never(), None);
+            leader.kill().await;
         }
     }
 

@@ -124,5 +124,6 @@ async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
     transferred.await.unwrap();
     cluster.start(away).await;
     until(&group(cluster.supers[away].node()), |state| state.meta.seats.len() == 4).await;
-    cluster.stop().await;
+    // The leader is the last, and stops although no super can take over.
+    end(cluster.supers.into_iter().filter_map(|supernode| supernode.node).collect()).await;
 }
