@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use config::{Config, PeerAddress, Role};
-use futures_util::FutureExt as _;
 use kernel::{Operation, Reply, RoundId, Settings, testing};
 use net::keys::NodeKey;
 use server::Node;
@@ -169,7 +168,7 @@ impl TestCluster {
             nodes.partition(|node| is_group && group(node).leadership().borrow().leader == Some(node.context().node));
         end(others).await;
         for leader in leaders {
-            assert_eq!(leader.wait_until_failed().now_or_never(), None);
+            assert_eq!(leader.tasks().failure(), None);
             leader.kill().await;
         }
     }
