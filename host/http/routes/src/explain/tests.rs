@@ -336,12 +336,15 @@ impl Run {
 
 #[test]
 fn explanations_and_early_warnings_agree_with_the_cluster() {
-    let mut cases = BTreeSet::new();
-    for seed in 0..SEEDS {
+    let cases_of = |seed| {
         let mut run = Run::new(seed);
         (0..ROUNDS).for_each(|_| run.round());
-        cases.append(&mut run.cases);
-    }
+        eprintln!("seed {seed} reaches {:?}", run.cases);
+        run.cases
+    };
+    let runs: Vec<_> =
+        (0..test_support::seeds(SEEDS, SEEDS, 30)).map(|seed| std::thread::spawn(move || cases_of(seed))).collect();
+    let cases: BTreeSet<_> = runs.into_iter().flat_map(|run| run.join().unwrap()).collect();
     let never_true = cases.iter().map(|(phrase, _)| *phrase).filter(|phrase| !cases.contains(&(*phrase, true)));
     assert_eq!(
         never_true.collect::<Vec<_>>(),
