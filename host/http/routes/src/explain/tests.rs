@@ -15,7 +15,6 @@ use supernode::test_cluster::TestCluster;
 
 use super::*;
 
-const SEEDS: u64 = 10;
 const ROUNDS: u32 = 50;
 /// Number of rounds for which outlooks are compared.
 const AHEAD: u32 = 8;
@@ -342,8 +341,9 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
         eprintln!("seed {seed} reaches {:?}", run.cases);
         run.cases
     };
-    let runs: Vec<_> =
-        (0..test_support::seeds(SEEDS, SEEDS, 30)).map(|seed| std::thread::spawn(move || cases_of(seed))).collect();
+    // The two seeds differ in settings, size and policy, and together reach all cases.
+    let seeds: Vec<u64> = test_support::seeds(vec![3, 8], (0..10).collect(), (0..30).collect());
+    let runs: Vec<_> = seeds.into_iter().map(|seed| std::thread::spawn(move || cases_of(seed))).collect();
     let cases: BTreeSet<_> = runs.into_iter().flat_map(|run| run.join().unwrap()).collect();
     let never_true = cases.iter().map(|(phrase, _)| *phrase).filter(|phrase| !cases.contains(&(*phrase, true)));
     assert_eq!(
