@@ -5,7 +5,8 @@ use cluster::kit::{Process, get, run, run_err, run_ok, start_demo, try_get, unti
 #[test]
 fn demo_shows_ban_return_and_penalty() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start_demo(folder.path(), "");
+    // Validators are much of the demo's work, and a demo that lags gives no strikes. `.ci/run demo` has all four.
+    let (mut demo, api) = start_demo(folder.path(), "--validators 1");
     let mut from = 0;
     for word in ["-> warned", "-> suspended", "-> banned", "-> probation", "penalty"] {
         (_, from) = demo.wait_for_line_after(from, word, |line| line.contains(word) && line.contains("follower-"));

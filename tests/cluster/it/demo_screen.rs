@@ -126,6 +126,8 @@ fn the_screen_works_at_80_by_24_and_after_a_resize() {
     window.tmux(&["resize-window", "-x", "20", "-y", "4"]);
     window.wait_until("the small screen", |screen| screen.starts_with("console") && screen.ends_with("\n> hel\n"));
     window.tmux(&["resize-window", "-x", "80", "-y", "24"]);
+    // Keys that arrive together with a resize may stay unread.
+    window.wait_for_two_more_rounds();
     window.press(&["p", "Enter"]);
     window.wait_for(&[&access, "── help ─", "kill NAME", "restart NAME", "ends the demo"]);
 

@@ -23,7 +23,7 @@ fn a_run_with_the_model_of_raft_repeats_and_keeps_all_invariants() {
 
 #[test]
 fn a_run_with_checks_of_services_keeps_all_invariants() {
-    let result = check(short(Scenario::Services));
+    let result = check(Options { scenario: Scenario::Services, length_us: 60 * S, ..Options::default() });
     assert!(result.counts.get("checks passed") > Some(&1_000), "{:#?}", result.counts);
 }
 
