@@ -1,8 +1,9 @@
-//! Runs five tests of this package per core, because they mostly wait for rounds and elections.
+//! Runs four tests of this package per core, because they mostly wait for rounds and elections.
 //!
 //! Cargo sets the variables of a build script when it runs the package's tests. `--test-threads` takes precedence.
 
-const PER_CORE: usize = 5;
+/// With more, groups of supers get too little processor time on a busy machine.
+const PER_CORE: usize = 4;
 /// Limits the number of open files on a large machine.
 const MAX_THREADS: usize = 12;
 

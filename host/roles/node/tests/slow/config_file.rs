@@ -55,7 +55,7 @@ struct Table {
     /// The last valid policies of the file.
     policies: Policies,
     edits: u32,
-    builds: usize,
+    builds: u8,
     approver: Option<NodeKey>,
 }
 
@@ -80,12 +80,12 @@ impl Table {
     fn edit(&mut self, edit: Edit) -> Policies {
         self.edits += 1;
         // Three builds in rotation make each policy a new one, and keep the number of compilations small.
-        self.builds = (self.builds + usize::from(matches!(edit, Edit::Component | Edit::Rebuild))) % 3;
+        self.builds = (self.builds + u8::from(matches!(edit, Edit::Component | Edit::Rebuild))) % 3;
         let mut policies = self.policies.clone();
         for (slot, policy) in &mut policies {
             let fresh = source(*slot, self.edits);
-            // An empty custom section changes the digest and nothing else. The build without one is compiled already.
-            let build = [bytes(&fresh.component), [0, 2, 1, b'a'].repeat(self.builds)].concat();
+            // An empty custom section changes the digest and nothing else.
+            let build = [bytes(&fresh.component), vec![0, 2, 1, b'a' + self.builds]].concat();
             let new_path = self.cluster.folder(&format!("{slot}-{}.wasm", self.edits));
             let (path, content) = match (edit, &policy.component) {
                 (Edit::Config, _) => {
