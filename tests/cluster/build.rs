@@ -4,7 +4,7 @@
 //! `--test-threads` takes precedence.
 
 /// Tests per core. With more, nodes get too little processor time to answer their pings.
-const PER_CORE: usize = 3;
+const PER_CORE: usize = 4;
 /// Limits the number of processes and open files on a large machine.
 const MAX_THREADS: usize = 16;
 
