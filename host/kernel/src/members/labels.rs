@@ -13,8 +13,7 @@ use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
-pub use self::items::items;
-use self::items::normal_item;
+pub use self::items::{items, normal_item};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;

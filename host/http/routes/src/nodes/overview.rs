@@ -8,7 +8,7 @@ use api::problem::Problem;
 use api::view::{Cause, Conditions, HealthState, PoolHealth, StateView, non_empty};
 use axum::extract::State;
 use kernel::checks::CheckMode;
-use kernel::members::Member;
+use kernel::members::{Member, labels};
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{NodeId, State as Cluster};
 use rest::access::Caller;
@@ -134,8 +134,8 @@ impl Tally {
             }
         }
         let Some(key) = group_key(state) else { return };
-        let items = kernel::members::labels::items(member.label(key).unwrap_or_default());
-        let mut values: BTreeMap<_, _> = items.map(|item| (Some(item.to_lowercase()), Some(item))).collect();
+        let items = labels::items(member.label(key).unwrap_or_default());
+        let mut values: BTreeMap<_, _> = items.map(|item| (Some(labels::normal_item(item)), Some(item))).collect();
         if values.is_empty() {
             values.insert(None, None);
         }

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::members::labels::{LabelFilter, check_key, items};
+use crate::members::labels::{LabelFilter, check_key, items, normal_item};
 
 /// The bit operations of JavaScript reach this far.
 const FILTERS: usize = 32;
@@ -42,7 +42,7 @@ impl LabelColumn {
         let mut groups = Groups::default();
         let mut number_of = |value: &str| {
             if self.filters.is_empty() {
-                return groups.number_of(items(value).map(str::to_lowercase).collect::<BTreeSet<_>>());
+                return groups.number_of(items(value).map(normal_item).collect::<BTreeSet<_>>());
             }
             self.filters.iter().enumerate().map(|(bit, filter)| i64::from(filter.matches_value(value)) << bit).sum()
         };
@@ -79,6 +79,12 @@ mod tests {
         assert_eq!(values("label.country=NZ"), [1, 1, 0, 0, 1, 1]);
         assert_eq!(values("label.country=de,au;NZ"), [2, 3, 0, 1, 2, 3]);
         assert_eq!(values("label.country"), [1, 2, 0, 3, 1, 2]);
+    }
+
+    #[test]
+    fn spellings_that_match_the_same_filter_share_a_group() {
+        let labels = [Some("Korea, Republic of"), Some("korea,republic of"), Some("Moldova, Republic of")];
+        assert_eq!(LabelColumn::parse("label.country").unwrap().values(&labels), [1, 1, 2]);
     }
 
     #[test]
