@@ -1,10 +1,11 @@
-//! Runs four tests of this package per core, because they mostly wait for rounds and elections.
+//! Runs more tests of this package at once than the machine has cores, because they mostly wait for rounds.
 //!
-//! Cargo sets the variables of a build script when it runs the package's tests. `--test-threads` takes precedence.
+//! Cargo sets the variables of a build script when it runs the package's tests, so other packages keep their default.
+//! `--test-threads` takes precedence.
 
-/// With more, groups of supers get too little processor time on a busy machine.
+/// Tests per core. With more, nodes get too little processor time to answer their pings.
 const PER_CORE: usize = 4;
-/// Limits the number of open files on a large machine.
+/// Limits the number of processes and open files on a large machine.
 const MAX_THREADS: usize = 12;
 
 fn main() {

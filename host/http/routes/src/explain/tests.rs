@@ -338,7 +338,6 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
     let cases_of = |seed| {
         let mut run = Run::new(seed);
         (0..ROUNDS).for_each(|_| run.round());
-        eprintln!("seed {seed} reaches {:?}", run.cases);
         run.cases
     };
     // The two seeds differ in settings, size and policy, and together reach all cases.
