@@ -12,6 +12,7 @@ const REAL: Options = Options {
     logs_events: false,
     scenario: Scenario::Real,
     length_us: 0,
+    recovery_rounds: 0,
     closes_payouts: false,
     members: 0,
     listed: 0,
