@@ -15,3 +15,13 @@ export function labelValues(text = "") {
   }
   return values.map((value) => value.trim()).filter(Boolean);
 }
+
+const normalValues = (text) => labelValues(text).map((value) => value.toLowerCase().replaceAll(", ", ","));
+
+/** `label` is `KEY` or `KEY=VALUE`. As in the API, capitals do not matter, and any item of a list matches. */
+export function hasLabel(node, label) {
+  const [key, ...rest] = label.toLowerCase().split("=");
+  const values = Object.hasOwn(node.labels ?? {}, key) ? normalValues(node.labels[key]) : [];
+  const wanted = normalValues(rest.join("="));
+  return values.some((value) => wanted.length === 0 || wanted.includes(value));
+}

@@ -2,7 +2,7 @@
 
 import { html, useMemo } from "../vendor/preact.js";
 import { compareTexts, count, number, splitList, time } from "../lib/format.js";
-import { labelValues } from "../lib/labels.js";
+import { hasLabel, labelValues } from "../lib/labels.js";
 import { reload } from "../lib/live.js";
 import { MAX_NODES, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
@@ -26,14 +26,6 @@ function hasState(node, wanted) {
   // These are the nodes that the first page counts as not up.
   if (wanted === "not-up") return !["up", "unobserved"].includes(node.condition) && !hasLeft(node);
   return node.state === wanted;
-}
-
-/** `label` is `KEY` or `KEY=VALUE`. As in the API, capitals do not matter, and any item of a list matches. */
-function hasLabel(node, label) {
-  const [key, ...rest] = label.toLowerCase().split("=");
-  const values = Object.hasOwn(node.labels ?? {}, key) ? labelValues(node.labels[key].toLowerCase()) : [];
-  const wanted = labelValues(rest.join("="));
-  return values.some((value) => wanted.length === 0 || wanted.includes(value));
 }
 
 function filterNodes(nodes, { q = "", state, standing, list, label, class: wantedClass }, pool) {
