@@ -74,6 +74,8 @@ struct ServiceRecord {
     is_series_shared: Option<bool>,
     /// Whether it has had a fault of its own during these failures.
     had_own_fault: bool,
+    /// Whether a fault of its own has silenced it since its last reply.
+    was_silent: bool,
     /// When the last round opened in which it passed.
     passed_us: Micros,
     /// Number of rounds in which it was healthy and passed, since it last failed or had a fault.
@@ -158,6 +160,13 @@ impl World {
             let is_lone = self.oracle.strikes.is_lone(at);
 
             let record = self.oracle.pool.records.entry(at).or_default();
+            if own().any(Exchange::has_reply) {
+                // While the origin is broken, a flapping port returns without ever passing.
+                record.own_series += u32::from(record.was_silent && has_failed);
+                record.was_silent = false;
+            } else if has_failed && !is_healthy {
+                record.was_silent = true;
+            }
             if has_failed {
                 let is_shared = is_origin_stopped || failures().all(|exchange| is_shared(exchange, exchanges));
                 let was_shared = record.is_series_shared == Some(true);
