@@ -59,6 +59,11 @@ impl World {
         }
     }
 
+    /// Whether the link of any super does not reach a member.
+    pub(crate) fn is_cut_off(&self, member: usize) -> bool {
+        self.net.link_faults.iter().any(|(_, fault)| self.cuts_off(*fault, member))
+    }
+
     /// Begins or ends a fault of a super's link.
     pub(crate) fn set_link_fault(&mut self, id: Id, fault: LinkFault, begins: bool) {
         let faults = &mut self.net.link_faults;

@@ -274,6 +274,10 @@ impl World {
                 {
                     self.count_false_decisions(row, standing);
                 }
+                // A super whose only follower has declared maintenance cannot notice its own cut.
+                Presence::Down if is_untouched && self.is_near_maintenance(at) && self.is_cut_off(at) => {
+                    self.count("healthy but cut off in maintenance");
+                }
                 Presence::Down if trusted => {
                     let violation = format!(
                         "{name} was up, and is down in round {round}: {:?}, {hot_debug:?}",

@@ -178,7 +178,7 @@ fn detects_a_grace_period_that_ignores_reconnecting_members() {
 
 #[test]
 fn validators_that_lose_their_disks_keep_safety_and_progress() {
-    let all = run_seeds(0..SEEDS, Options { scenario: Scenario::Validators, ..Options::default() }, |_| false);
+    let all = run_seeds(0..2 * SEEDS, Options { scenario: Scenario::Validators, ..Options::default() }, |_| false);
     assert_no_violation(&all, "--validators ");
     assert_counts(&all, &[("validators killed while they abstain", 40), ("hellos that a stale super refused", 40)]);
 }
