@@ -189,7 +189,8 @@ fn broken_compiler_causes_a_finding_and_leaves_no_process() {
 }
 
 fn expensive_components_stop_at_each_limit() {
-    let memory = CompileLimits { memory_bytes: 300 << 20, ..AMPLE };
+    // An unoptimised compiler can need over a minute to fill this memory, and no other limit may stop it first.
+    let memory = CompileLimits { memory_bytes: 300 << 20, cpu_s: 900, wall: Duration::from_secs(1_800), ..AMPLE };
     let cpu = CompileLimits { cpu_s: 1, memory_bytes: 4 << 30, ..AMPLE };
     let wall = CompileLimits { wall: Duration::from_millis(500), ..cpu };
     let (memory, cpu, wall) = (engine(this_program(memory)), engine(this_program(cpu)), engine(this_program(wall)));
