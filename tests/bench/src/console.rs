@@ -88,13 +88,13 @@ fn measure_loading(browser: &mut Browser, url: &str) -> Result<f64> {
         browser.open(&format!("{url}/livez"))?;
         baseline.push(duration(&browser.wait_for(FIRST_PAINT)?)?);
         browser.open(&format!("{url}/"))?;
-        complete.push(duration(&browser.wait_for("document.querySelector('canvas') && performance.now()")?)?);
+        complete.push(duration(&browser.wait_for("/% up/.test(document.body.innerText) && performance.now()")?)?);
         paint.push(duration(&browser.wait_for(FIRST_PAINT)?)?);
     }
     print_head("loading, with an empty cache");
     baseline.print("baseline: first paint of /livez");
     paint.print("first paint of the console");
-    complete.print("first plot with data");
+    complete.print("daily bars with data");
     println!("  first paint: {:.1} times the baseline", paint.ms(50) / baseline.ms(50));
     Ok(paint.ms(50))
 }
