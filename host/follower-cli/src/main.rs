@@ -136,8 +136,20 @@ impl Command {
 }
 
 #[cfg(test)]
+#[path = "../../cli/src/commands/spellings.rs"]
+mod spellings;
+
+#[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+
+    #[test]
+    fn the_list_of_spellings_equals_its_snapshot() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/commands.txt");
+        test_support::assert_snapshot("snapshots", &file, &spellings::spellings(&Cli::command()));
+    }
 
     #[test]
     fn the_command_definitions_are_valid() {

@@ -173,22 +173,9 @@ fn every_command_with_pages_takes_the_word_list() {
 }
 
 #[test]
-fn every_released_command_and_option_is_still_known() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/released.txt");
-    let program = Cli::command();
-    for line in std::fs::read_to_string(released).unwrap().lines().filter(|line| !line.starts_with('#')) {
-        let mut command = &program;
-        for word in line.split(' ') {
-            let Some(option) = word.strip_prefix("--") else {
-                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{word} is gone: {line}"));
-                continue;
-            };
-            let names = |arg: &clap::Arg| {
-                arg.get_long() == Some(option) || arg.get_all_aliases().unwrap_or_default().contains(&option)
-            };
-            assert!(command.get_arguments().any(names), "{word} is gone: {line}");
-        }
-    }
+fn the_list_of_spellings_equals_its_snapshot() {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/commands.txt");
+    test_support::assert_snapshot("snapshots", &file, &spellings::spellings(&Cli::command()));
 }
 
 #[track_caller]

@@ -1,7 +1,7 @@
 //! The table of all rules that depend on the feature level.
 //!
 //! A change in what `apply` does, or in what is stored, needs a new row at the end. Its level must be one that no release
-//! has. The last row sets [`FeatureLevel::NEWEST`], and with it the format of the stored state.
+//! has; `tests/tidy` checks that. The last row sets [`FeatureLevel::NEWEST`], and with it the format of the stored state.
 
 use super::FeatureLevel;
 
@@ -312,43 +312,7 @@ rules! {
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
-    use alloc::vec::Vec;
-
     use super::*;
-
-    /// The rules of each released level, from 0 on. Stored history replays only while they stay there.
-    const RELEASED: &[&str] = &[
-        "Original",
-        "StrikesPerPolicy FreshStartAfterBan PendingBans LoweredLimits DeadlineLeaders PolicyUsage VersionNotice
-         ConfigFileOwner PointsLimit RepeatsByContent CompensationKeys HoldingsDigest RestoreHistory
-         SuperRemovalReason",
-        "IdempotencyKeys MemberRemoval LatestClaimExpiry SingularNouns UnconfirmedSilence",
-        "DeletedRowsInHistory BanGrounds Statements Reliability OwnerRequests",
-        "Permits HotColumns ProfileJournal",
-        "Checks RoundExceptions BannedCount RecoveryInSuspectRounds GoodbyeOutlastsReturn UnpaidGoodbye
-         RetiredIsNotDown RemovalToWallet AbandonedMembersLeave Receipts SequenceLimit AuthorSignatures
-         NumberedObjections FinalRollbacks IdempotentOperations FaultSeries PolicyChangeKinds LoggedInterval
-         TimeCorrections PlainTexts Admission SiteLimit NamedOperators OwnerKeys PolicyApprovals Payouts
-         CoarseTimes HistoryColumns RowPieces EarningsHistory",
-        "CommonCauses PoolPlaces TriedAddresses CheckClockOffsets DetailedCheckReasons ChangeApprovals
-         ApproverReset NoSuperByToken TokensEndWithCreator RemovedKeyKeepsOwner PastOwners ReadmissionForPayout
-         PayoutTerms PayoutDigest PayoutReturns MinimumPerAddress PointsAwaitPayout PayoutAddressSettings
-         ClaimTotals LeftCount DailyPresence RestoreRecovery LeaveAfterOutage RejectedInReports",
-        "RoundFacts Blame ConfirmationNeedsMembers FailureOutweighsUnknown OwnFailures OldPoolPlaces
-         ResolvedAddresses EndpointSchemes SharedAddresses LimitedReconnectGrace Lists Labels PageTexts
-         RequestAttachments PayoutRowsDigest ReturnOrder PolicyFailures WholeRestoreReport",
-    ];
-
-    #[test]
-    fn a_released_level_neither_gains_nor_loses_a_rule() {
-        for (level, released) in (0..).map(FeatureLevel).zip(RELEASED) {
-            let rules = Rule::ALL.iter().filter(|rule| rule.level() == level);
-            let names: Vec<_> = rules.map(|rule| format!("{rule:?}")).collect();
-            assert_eq!(names, released.split_whitespace().collect::<Vec<_>>(), "level {level}");
-        }
-        assert!(FeatureLevel::NEWEST.0 as usize <= RELEASED.len(), "only one level can be open: extend `RELEASED`");
-    }
 
     #[test]
     fn the_rules_are_ordered_by_level() {

@@ -1,4 +1,5 @@
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -17,70 +18,60 @@ use supernode::connected_followers::ConnectedFollowers;
 use wire::message::{FollowerStatus, PolicyName, ScheduledPolicy, SlotPolicies};
 
 use super::rig::{Rig, TOKEN, ask, follower, key};
+use crate::tests::description::openapi;
 
 /// The fields of an object, sorted.
 fn fields(value: &Value) -> Vec<&str> {
     value.as_object().unwrap().keys().map(String::as_str).collect()
 }
 
-fn assert_fields(value: &Value, names: &[&str]) {
-    for name in names {
-        assert!(value.get(name).is_some(), "{name} is not in {value}");
+/// Asserts that a value has every field of its schema. The description alone would allow it to omit those that can be null.
+#[track_caller]
+fn assert_complete(value: &Value, schema: &str) {
+    static API: LazyLock<Value> = LazyLock::new(|| serde_json::to_value(openapi()).unwrap());
+    for name in fields(&API["components"]["schemas"][schema]["properties"]) {
+        assert!(value.get(name).is_some(), "{schema}.{name} is not in {value}");
     }
 }
 
 #[tokio::test]
-async fn every_read_has_all_released_fields() {
+async fn every_read_has_all_described_fields() {
     let mut rig = Rig::new().await.with_followers(4).await;
     rig.settle(&[2]).await;
     rig.settle(&[2]).await;
     let node = key(2).id();
 
     let status = rig.read("/v1/status").await;
-    assert_fields(&status, &["node", "name", "role", "version", "cluster", "leader", "round", "suspect", "uptime_ms"]);
+    assert_complete(&status, "GroupStatus");
     assert_eq!((&status["role"], &status["round"], &status["suspect"]), (&json!("super"), &json!(3), &json!(false)));
     assert_eq!(status["cluster"], format!("lab#{}", "07".repeat(16)));
     assert_eq!(status["leader"], status["node"]);
     assert_eq!(status["storage"], "memory");
+    assert!(status.get("name").is_some(), "{status}");
 
     let queue = rig.read("/v1/followers/queue").await;
     assert_eq!((fields(&queue), queue["round"].as_u64()), (vec!["outdated", "queue", "round"], Some(3)));
-    assert_fields(&queue["queue"][0], &["position", "node", "name", "address", "standing"]);
+    assert_complete(&queue["queue"][0], "QueueEntry");
     assert_eq!(queue["queue"].as_array().unwrap().len(), 3, "the banned member is not in the queue");
 
     let nodes = rig.read("/v1/nodes").await;
-    let names = [
-        "node",
-        "name",
-        "role",
-        "ip",
-        "port",
-        "rest",
-        "version",
-        "standing",
-        "connected",
-        "joined_round",
-        "last_pong_ms",
-        "rtt_us",
-    ];
     let nodes = nodes["nodes"].as_array().unwrap();
     assert_eq!(nodes.len(), 5, "four followers and the super");
-    nodes.iter().for_each(|node| assert_fields(node, &names));
+    nodes.iter().for_each(|node| assert_complete(node, "NodeView"));
 
     let one = rig.read(&format!("/v1/nodes/{node}")).await;
-    assert_fields(&one, &names);
-    assert_fields(&one, &["strikes", "ban", "earned", "warning"]);
+    assert_complete(&one, "NodeDetail");
     assert_eq!((&one["standing"], &one["strikes"], &one["earned"]), (&json!("banned"), &json!(2), &json!(0)));
-    assert_fields(&one["ban"], &["until_round", "until_ms", "reason", "over", "missing"]);
+    assert_complete(&one["ban"], "BanNow");
     assert_eq!((&one["ban"]["until_round"], &one["ban"]["reason"]), (&json!(8), &json!("missed")));
 
     let rewards = rig.read("/v1/rewards").await;
-    assert_fields(&rewards["rewards"][0], &["node", "name", "address", "earned", "claimed", "penalties"]);
+    assert_complete(&rewards["rewards"][0], "RewardView");
     assert_eq!(rewards["total_issued"], 60, "three up in two rounds");
 
     let bans = rig.read("/v1/bans").await;
     let ban = &bans["bans"][0];
-    assert_fields(ban, &["node", "name", "round", "time_ms", "until_round", "until_ms", "reason", "policy", "active"]);
+    assert_complete(ban, "BanView");
     assert_eq!((&ban["node"], &ban["active"], &ban["by"]), (&json!(node.to_string()), &json!(true), &json!("policy")));
 
     let moves = rig.read(&format!("/v1/nodes/{node}/moves")).await;
@@ -90,11 +81,8 @@ async fn every_read_has_all_released_fields() {
     let policies = rig.read("/v1/policies").await;
     for slot in ["reward", "ban"] {
         let row = &policies["slots"][slot];
-        assert_fields(row, &["active", "previous", "staged", "shadow", "scheduled", "faults"]);
-        assert_fields(
-            &row["active"],
-            &["digest", "component", "config_digest", "name", "version", "state", "replicas"],
-        );
+        assert_complete(row, "SlotView");
+        assert_complete(&row["active"], "PolicyView");
         assert_eq!(row["active"]["config"], json!({ "level": 3 }));
         assert_eq!((&row["previous"], &row["shadow"]), (&Value::Null, &Value::Null));
     }
@@ -103,9 +91,9 @@ async fn every_read_has_all_released_fields() {
     let last = &rounds["rounds"][2];
     assert_eq!(last["policies"]["ban"], policies["slots"]["ban"]["active"]["digest"]);
     let round = rig.read("/v1/rounds/3").await;
-    assert_fields(&round, &["marks", "slots", "policies", "causes", "up", "down", "unknown"]);
+    assert_complete(&round, "RoundView");
     assert_eq!((&round["up"], &round["down"], &round["issued"]), (&json!(3), &json!(1), &json!(30)));
-    assert_fields(&round["slots"][1], &["slot", "policy", "called", "input", "fault", "fuel"]);
+    assert_complete(&round["slots"][1], "SlotPart");
 
     let members = rig.read("/v1/rounds/3/members").await;
     let down = members["members"].as_array().unwrap().iter().find(|m| m["node"] == node.to_string()).unwrap().clone();
@@ -115,7 +103,7 @@ async fn every_read_has_all_released_fields() {
     assert_eq!(settings["settings"]["round.interval_ms"], 10_000);
     assert_eq!((&settings["settings"]["round.require_declared_port"], &settings["next"]), (&json!(true), &Value::Null));
     let changes = rig.read("/v1/changes").await;
-    assert_fields(&changes["changes"][0], &["time_ms", "by", "what", "from", "to", "reason"]);
+    assert_complete(&changes["changes"][0], "ChangeView");
 
     let treasury = rig.read("/v1/accounts/treasury").await;
     assert_eq!(treasury["balance"], -60);
@@ -123,7 +111,7 @@ async fn every_read_has_all_released_fields() {
     assert_eq!((&account["earned"], &account["wallet"], &account["next_sequence"]), (&json!(20), &json!(0), &json!(1)));
     let entries = rig.read(&format!("/v1/accounts/{}/entries", key(1).id())).await;
     let entry = &entries["entries"][0];
-    assert_fields(entry, &["round", "policy", "kind", "from", "to", "points", "reason"]);
+    assert_complete(entry, "EntryView");
     assert_eq!((&entry["kind"], &entry["points"], &entry["round"]), (&json!("reward"), &json!(10), &json!(2)));
     assert_eq!((&entry["policy"], &entry["reason"]), (&last["policies"]["reward"], &json!("answered")));
 }

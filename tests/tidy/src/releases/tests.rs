@@ -1,0 +1,95 @@
+//! Breaks a copy of today's product, and expects the guards to notice.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+fn breaches_after(change: impl FnOnce(&mut Sources)) -> String {
+    let mut sources = Sources::read();
+    change(&mut sources);
+    breaches(&frozen_releases(), &sources.surface()).join("\n")
+}
+
+#[track_caller]
+fn assert_breach(expected: &str, change: impl FnOnce(&mut Sources)) {
+    let found = breaches_after(change);
+    assert!(found.contains(expected), "expected {expected}, found: {found}");
+}
+
+fn remove(object: &mut Value, name: &str) {
+    object.as_object_mut().unwrap().remove(name).unwrap();
+}
+
+fn add_rule(sources: &mut Sources, level: u32) {
+    let (head, table) = sources.rules.split_once("\nrules! {\n").unwrap();
+    let table = table.replacen("\n}\n", &format!("\n    /// New.\n    Added = {level},\n}}\n"), 1);
+    sources.rules = format!("{head}\nrules! {{\n{table}");
+}
+
+#[test]
+fn a_removed_option_or_alias_is_a_breach() {
+    for line in ["pingward payout close --yes", "pingward record watch --no-follow", "pingward-follower records"] {
+        assert_breach(&format!("`{line}` is gone"), |sources| {
+            sources.commands = sources.commands.replace(&format!("\n{line}\n"), "\n");
+        });
+    }
+}
+
+#[test]
+fn a_removed_route_or_parameter_is_a_breach() {
+    assert_breach("`POST /v1/payouts id ", |sources| remove(&mut sources.api["paths"]["/v1/payouts"], "post"));
+    assert_breach("`POST /v1/records query wait: string` is gone", |sources| {
+        remove(&mut sources.api["paths"]["/v1/records"]["post"], "parameters");
+    });
+}
+
+#[test]
+fn a_removed_or_retyped_field_is_a_breach() {
+    let lost = "`Submitted.expires_ms: integer` is gone";
+    let path = "/components/schemas/Submitted/properties";
+    assert_breach(lost, |sources| remove(sources.api.pointer_mut(path).unwrap(), "expires_ms"));
+    assert_breach(lost, |sources| sources.api.pointer_mut(path).unwrap()["expires_ms"]["type"] = json!("string"));
+}
+
+#[test]
+fn a_renamed_key_is_a_breach() {
+    assert_breach("`records.raw` is gone", |sources| {
+        sources.settings_page = sources.settings_page.replace("| `records.raw` |", "| `records.unsigned` |");
+    });
+}
+
+#[test]
+fn a_frozen_level_neither_gains_nor_loses_a_rule() {
+    assert_breach("level 8 has changed", |sources| add_rule(sources, 8));
+    assert_breach("`8 PageLink` is gone", |sources| sources.rules = sources.rules.replace("    PageLink = 8,\n", ""));
+}
+
+#[test]
+fn additions_are_allowed_but_only_one_open_level() {
+    let open_level = levels(frozen_releases().values().last().unwrap()).keys().last().unwrap() + 1;
+    let found = breaches_after(|sources| {
+        add_rule(sources, open_level);
+        sources.commands.push_str("pingward added\n");
+        sources.api["components"]["schemas"]["Submitted"]["properties"]["added"] = json!({ "type": "string" });
+    });
+    assert_eq!(found, "");
+    assert_breach("only one level can be open", |sources| add_rule(sources, open_level + 1));
+}
+
+#[test]
+fn a_version_cannot_skip_a_release() {
+    let follows = |version| may_follow(Version(0, 9, 0), Version::parse(version));
+    assert_eq!(["0.9.0", "0.9.1", "0.10.0", "0.10.0-rc.1", "1.0.0"].map(follows), [true; 5]);
+    assert_eq!(["0.8.0", "0.9.2", "0.10.1", "0.11.0", "1.1.0"].map(follows), [false; 5]);
+}
+
+#[test]
+fn a_frozen_release_is_never_replaced() {
+    let (version, today) = (Version(0, 9, 0), Sources::read().surface());
+    let releases = BTreeMap::from([(version, today.clone())]);
+    assert_eq!(needs_freezing(&releases, version, &today), Ok(false));
+    assert_eq!(needs_freezing(&releases, Version(0, 10, 0), &today), Ok(true));
+    let mut less = today;
+    less.get_mut("keys.txt").unwrap().pop();
+    assert!(needs_freezing(&releases, version, &less).unwrap_err().contains("raise the version"));
+}
