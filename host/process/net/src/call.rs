@@ -50,7 +50,7 @@ mod tests {
         let error = DialError::Resolve { address: "a.example:1".into(), source: std::io::Error::other("no such host") };
         assert_eq!(
             CallError::from(error).to_string(),
-            "a.example:1 cannot be resolved; check cluster.supers and the name service: no such host"
+            "a.example:1 cannot be resolved; check the name service, and cluster.supers or the validator's address: no such host"
         );
     }
 

@@ -38,7 +38,7 @@ const WINDOW_BYTES: u32 = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The host name cannot be resolved to an address.
-    #[error("{address} cannot be resolved; check cluster.supers and the name service")]
+    #[error("{address} cannot be resolved; check the name service, and cluster.supers or the validator's address")]
     Resolve {
         /// The super's `host:port`.
         address: String,
@@ -57,7 +57,7 @@ pub enum DialError {
         source: io::Error,
     },
     /// No process answers at the address, or the TLS handshake failed.
-    #[error("{address} cannot be reached; is the super running, and is that its listen.grpc?")]
+    #[error("{address} cannot be reached; is that node running, and is this its listen.grpc?")]
     Connect {
         /// The super's `host:port`.
         address: String,
@@ -72,8 +72,8 @@ pub enum DialError {
     },
     /// The super's key differs from the one in the config.
     #[error(
-        "{address} has the key {presented}, but the config names {expected}; if that super really has a new key, \
-         change cluster.supers"
+        "{address} has the key {presented}, but {expected} is expected; if that node really has a new key, \
+         change cluster.supers for a super, or add a validator again"
     )]
     OtherKey {
         /// The super's `host:port`.
