@@ -63,15 +63,23 @@ impl Header {
 
 /// Reads a record's first line, and checks its cluster and the size of the body.
 pub fn read(record: &Record, cluster: &ClusterId) -> Result<Header, BadRecord> {
-    let header = parse(record.header().ok_or(BadRecord::NoHeader)?)?;
+    let (header, _) = split(&record.payload)?;
     if header.cluster != cluster.to_string() {
         return Err(BadRecord::OtherCluster(header.cluster));
     }
-    let bytes = record.body().len();
-    if bytes > RECORD_BODY {
-        return Err(BadRecord::BodyTooLong(bytes));
-    }
     Ok(header)
+}
+
+/// Splits a payload into its header and its body, and checks the size of the body.
+pub fn split(payload: &[u8]) -> Result<(Header, &[u8]), BadRecord> {
+    let mut parts = payload.splitn(2, |byte| *byte == b'\n');
+    let line = parts.next().filter(|line| line.len() < RECORD_HEADER);
+    let (line, body) = line.zip(parts.next()).ok_or(BadRecord::NoHeader)?;
+    let header = parse(line)?;
+    if body.len() > RECORD_BODY {
+        return Err(BadRecord::BodyTooLong(body.len()));
+    }
+    Ok((header, body))
 }
 
 fn parse(line: &[u8]) -> Result<Header, BadRecord> {

@@ -28,9 +28,18 @@ pub struct PayloadKind {
 }
 
 impl PayloadKind {
+    /// A record. It is not in [`Self::ALL`], because its payload is not JSON and no super accepts it.
+    pub const RECORD: Self = Self {
+        payload_type: envelope::RECORD_TYPE,
+        method: Method::POST,
+        path: "/v1/records",
+        signatures: 1..=1,
+        describe_error: |bytes| crate::header::split(bytes).err().map(|error| error.to_string()),
+    };
+
     /// The kind with this `payloadType`.
     pub fn find(payload_type: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.payload_type == payload_type)
+        Self::ALL.into_iter().chain([Self::RECORD]).find(|kind| kind.payload_type == payload_type)
     }
 }
 
@@ -53,7 +62,7 @@ macro_rules! payloads {
         })*
 
         impl PayloadKind {
-            /// All kinds.
+            /// All kinds whose payload is JSON.
             pub const ALL: [Self; [$($path),*].len()] = [$($payload::KIND),*];
         }
     };

@@ -92,7 +92,7 @@ pub struct Routers {
 }
 
 impl Routers {
-    /// Lets web pages of these origins read the public routes. `*` stands for all origins.
+    /// Lets web pages of these origins read the public routes and submit signed records. `*` stands for all origins.
     #[must_use]
     pub fn allow_origins(self, origins: &[String]) -> Self {
         Self { tcp: cors::allow_origins(self.tcp, origins), ..self }

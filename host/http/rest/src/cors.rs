@@ -1,13 +1,20 @@
-//! Lets web pages of other origins read the public routes, if the node's config names their origins.
+//! Lets web pages of other origins read the public routes and submit signed records, if the node's config names their
+//! origins.
 //!
 //! Such a page can read what everyone can read. Browsers do not let it send a token, and
-//! [`reject_cross_site`](super::access::reject_cross_site) rejects its changes.
+//! [`reject_cross_site`](super::access::reject_cross_site) rejects its other changes. A signed record is harmless,
+//! because its authority is in the signature, and not in the browser's place in the network.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::input::{NOTE_HEADER, POOL_HEADER, READ_HEADER};
+use api::payload::PayloadKind;
 use axum::Router;
-use axum::http::{HeaderName, Method, header};
+use axum::extract::{Request, State};
+use axum::http::{HeaderName, HeaderValue, Method, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
 use super::layers::REQUEST_ID;
@@ -15,7 +22,12 @@ use super::layers::REQUEST_ID;
 /// How long a browser remembers which requests are allowed.
 const MAX_AGE: Duration = Duration::from_secs(3_600);
 
-/// Adds the headers that let pages of these origins read responses. `*` stands for all origins.
+/// Marks the submission of a record by a page of an allowed origin. The middleware lets it pass, so its handler must
+/// reject an unsigned body from another site.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SubmissionOfAllowedPage;
+
+/// Lets pages of these origins read responses and submit signed records. `*` stands for all origins.
 pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
     if origins.is_empty() {
         return routes;
@@ -45,5 +57,23 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             REQUEST_ID,
         ])
         .max_age(MAX_AGE);
-    routes.layer(layer)
+    routes.layer((from_fn_with_state(Arc::<[String]>::from(origins), allow_submission), layer))
+}
+
+async fn allow_submission(State(origins): State<Arc<[String]>>, mut request: Request, next: Next) -> Response {
+    let is_allowed = |origin: &HeaderValue| origins.iter().any(|allowed| allowed == "*" || origin == allowed);
+    if request.uri().path() != PayloadKind::RECORD.path
+        || !request.headers().get(header::ORIGIN).is_some_and(is_allowed)
+    {
+        return next.run(request).await;
+    }
+    if request.method() == Method::POST {
+        request.extensions_mut().insert(SubmissionOfAllowedPage);
+    }
+    let mut response = next.run(request).await;
+    // Only the answer to a preflight has this header.
+    if let Some(methods) = response.headers_mut().get_mut(header::ACCESS_CONTROL_ALLOW_METHODS) {
+        *methods = HeaderValue::from_static("GET,HEAD,POST");
+    }
+    response
 }

@@ -24,6 +24,7 @@ use super::access::reject_cross_site;
 use super::access::token_headers::leaves_authorization_to_proxy;
 use super::capacity::RequestPermit;
 use super::compression;
+use super::cors::SubmissionOfAllowedPage;
 use super::unsent::Client;
 
 /// Timeout for the start of a response: longer than any commit, shorter than the timeouts of clients.
@@ -122,7 +123,9 @@ fn needs_warning(code: Code) -> bool {
 /// Rejects changes from other sites, requests over capacity, and requests that take too long. Only the start of the
 /// response is limited, because an event stream has no end.
 async fn limit_request(State(app): State<Arc<App>>, mut request: Request, next: Next) -> Response {
-    if let Err(cross_site) = reject_cross_site(&request) {
+    if request.extensions().get::<SubmissionOfAllowedPage>().is_none()
+        && let Err(cross_site) = reject_cross_site(&request)
+    {
         return cross_site.into_response();
     }
     let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);

@@ -289,8 +289,8 @@ keys! {
         "give everyone the components of policies and their inputs for all members, as `explain --reproduce` needs \
          them; false = operators only. A request can take seconds of processor time";
     "rest.allowed_origins" = [], ALL, ALLOWED_ORIGINS: Vec<String> = types::ORIGINS, field allowed_origins,
-        "origins whose web pages may read the public routes of this node in a browser, such as \
-         \"https://dash.example.org\"; \"*\" = all. Pages of other origins can never change anything";
+        "origins whose web pages may read the public routes of this node in a browser, and submit records that their \
+         authors have signed, such as \"https://dash.example.org\"; \"*\" = all. They can change nothing else";
     "rest.trusted_proxies" = [], ALL, TRUSTED_PROXIES: Vec<IpNet> = types::NETWORKS, field trusted_proxies,
         "addresses and networks of the proxies in front of this node. Only their headers `Forwarded` and \
          `X-Forwarded-*` are used, and the limit of connections per address applies to their clients instead";

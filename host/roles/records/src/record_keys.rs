@@ -12,6 +12,7 @@ use api::header;
 use api::header::NONCE_CHARS;
 use api::problem::{Code, Problem};
 use kernel::records::order::OrderResult;
+use kernel::records::record::Record;
 use kernel::{Digest, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::idempotency::IdempotencyKey;
@@ -58,20 +59,7 @@ pub async fn submit_once(
         let nonce = key.nonce(NONCE_CHARS);
         let record = header::create_record(author, &cluster, Some(nonce), expires_ms, body)
             .map_err(|error| Problem::new(Code::Internal, format!("no randomness: {error}")))?;
-        let digest = record.digest();
-        let ordered = match part.ingress.submit(record).await.map_err(Problem::from)? {
-            OrderResult::At { sequence, batch } => Some(OrderedRecord { digest, sequence, batch }),
-            OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
-                // The supers forget the digest of an expired record once it is sealed.
-                find_sealed(part, author, digest).await?.map(|found| OrderedRecord {
-                    digest,
-                    sequence: found.proof.sequence(),
-                    batch: found.proof.certificate.attestation.batch,
-                })
-            }
-            OrderResult::Refused(rejection) => return Err((*rejection).into()),
-        };
-        if let Some(ordered) = ordered {
+        if let Ok(ordered) = order_or_find(part, author, record).await? {
             keys.remember(key_digest, body_digest, now_ms);
             return Ok(ordered);
         }
@@ -81,6 +69,28 @@ pub async fn submit_once(
         "this node's clock is behind the cluster's: the record expires before it is ordered",
     )
     .hint("correct this node's clock, then repeat the request"))
+}
+
+/// Orders a record, or finds the place that it got earlier. The inner error is the rejection of a record that has
+/// expired, and that no validator stores. `node` is this node.
+pub(crate) async fn order_or_find(
+    part: &RecordsPart,
+    node: NodeId,
+    record: Record,
+) -> Result<Result<OrderedRecord, Rejection>, Problem> {
+    let digest = record.digest();
+    match part.ingress.submit(record).await.map_err(Problem::from)? {
+        OrderResult::At { sequence, batch } => Ok(Ok(OrderedRecord { digest, sequence, batch })),
+        OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
+            // The supers forget the digest of an expired record once it is sealed.
+            Ok(find_sealed(part, node, digest).await?.ok_or(*rejection).map(|found| OrderedRecord {
+                digest,
+                sequence: found.proof.sequence(),
+                batch: found.proof.certificate.attestation.batch,
+            }))
+        }
+        OrderResult::Refused(rejection) => Err((*rejection).into()),
+    }
 }
 
 /// The end of the step that contains a time.
@@ -100,8 +110,8 @@ async fn find_sealed(part: &RecordsPart, node: NodeId, digest: Digest) -> Result
     let sync = part.sync.borrow().clone();
     let Some(sync) = sync else { return Ok(None) };
     sync.fetch(digest, Duration::ZERO).await.map_err(|why| {
-        Problem::new(Code::Busy, format!("no validator can tell whether this Idempotency-Key was used before: {why}"))
-            .hint("repeat the request with the same key")
+        Problem::new(Code::Busy, format!("no validator can tell whether this record was submitted before: {why}"))
+            .hint("repeat the same request, with the same Idempotency-Key if it has one")
     })
 }
 

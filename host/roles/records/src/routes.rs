@@ -12,10 +12,9 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::limits::RECORD_BODY;
-use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
 use kernel::{ClusterId, Digest};
-use rest::access::Caller;
+use rest::access::{Caller, reject_cross_site};
 use rest::idempotency::IdempotencyKey;
 use rest::input::{BODY_BYTES, QueryParams, body};
 use rest::signed::{UnverifiedPayload, read_envelope};
@@ -26,11 +25,11 @@ use wire::records::RecordWithProof;
 
 use crate::RecordsPart;
 use crate::reader::find_stored;
-use crate::record_keys::{OrderedRecord, submit_once};
+use crate::record_keys::{OrderedRecord, order_or_find, submit_once};
 
 pub const ROUTES: &[Route<RecordsApp>] = &[route!(Public: submit)];
 
-/// How long a record without the author's signature is valid, unless it has an `Idempotency-Key`.
+/// How long a record without the author's signature is valid, unless it has an `Idempotency-Key` or `expires_ms`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
 /// Maximum wait for a record to be sealed. The response timeout reduces it to 25 s.
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -64,6 +63,9 @@ pub struct SubmitQuery {
     /// `sealed`: respond when a quorum has signed or refused the record, with the certificate, but after at most 25 s.
     #[param(inline)]
     pub wait: Option<Wait>,
+    /// For a body without a signature: the record's expiry, ms since 1970 and at most 24 hours ahead. With an
+    /// `Idempotency-Key` as its nonce, the client then knows the digest, and can repeat the request at any time.
+    pub expires_ms: Option<u64>,
 }
 
 /// The event to wait for.
@@ -81,7 +83,9 @@ pub enum Wait {
 ///
 /// For any other body, this node is the author and pays the fee. It accepts such bodies only from its operator, unless
 /// `records.raw` is `open`.
-/// Submitting the same record again gives the same response.
+/// Submitting the same record again gives the same response, also after its expiry, while a validator stores it.
+///
+/// A web page of an origin in `rest.allowed_origins` can submit an envelope, but no other body.
 #[utoipa::path(post, path = "/v1/records", tag = "records", params(SubmitQuery,
         ("Idempotency-Key" = Option<String>, Header, description = "For a body without a signature: for an hour, the same key and body give the same record on this node")),
     request_body(description = "An envelope, or the body of a record without a signature",
@@ -99,17 +103,27 @@ pub async fn submit(
     request: Request,
 ) -> Result<Response, Problem> {
     let part = &part;
-    let body = body(request, BODY_BYTES).await?;
+    // The middleware lets the pages of allowed origins through to this route, but only for signed records.
+    let same_site = reject_cross_site(&request);
+    let body = body(request, BODY_BYTES).await.map_err(with_size_hint)?;
     let ordered = match read_signed_record(part, &body)? {
-        Some(record) => submit_record(part, record).await?,
+        Some(_) if query.expires_ms.is_some() => {
+            let problem = Problem::new(Code::BadQuery, "expires_ms: a signed record has its expiry in its header");
+            return Err(problem.hint("leave out this parameter"));
+        }
+        Some(record) => submit_record(part, &app, record).await?,
         None => {
-            check_unsigned(part, caller, &body)?;
-            match IdempotencyKey::read(&headers)? {
-                Some(key) => {
+            same_site?;
+            check_unsigned(part, caller, &body).map_err(with_size_hint)?;
+            match (IdempotencyKey::read(&headers)?, query.expires_ms) {
+                (Some(key), None) => {
                     let (author, now_ms) = (app.context().node, part.ingress.now_ms());
                     submit_once((part, &*part.keys), author, &key, &body, now_ms).await?
                 }
-                None => submit_record(part, create_record(part, &app, &body)?).await?,
+                (key, expires_ms) => {
+                    let nonce = key.map(|key| key.nonce(header::NONCE_CHARS));
+                    submit_record(part, &app, create_record(part, &app, nonce, expires_ms, &body)?).await?
+                }
             }
         }
     };
@@ -133,12 +147,18 @@ pub async fn submit(
     Ok((StatusCode::ACCEPTED, Json(response)).into_response())
 }
 
-async fn submit_record(part: &RecordsPart, record: Record) -> Result<OrderedRecord, Problem> {
-    let digest = record.digest();
-    match part.ingress.submit(record).await.map_err(Problem::from)? {
-        OrderResult::At { sequence, batch } => Ok(OrderedRecord { digest, sequence, batch }),
-        OrderResult::Refused(reject) => Err((*reject).into()),
+async fn submit_record(part: &RecordsPart, app: &App, record: Record) -> Result<OrderedRecord, Problem> {
+    order_or_find(part, app.context().node, record).await?.map_err(Problem::from)
+}
+
+fn with_size_hint(problem: Problem) -> Problem {
+    if problem.code != Code::BodyTooLarge {
+        return problem;
     }
+    problem.hint(format!(
+        "a record's body has at most {RECORD_BODY} bytes: split it into several records, or record its digest and store \
+         the data elsewhere"
+    ))
 }
 
 /// Reads a record that its author has signed; `None` if the body is not an envelope.
@@ -177,9 +197,15 @@ fn check_unsigned(part: &RecordsPart, caller: Caller, body: &[u8]) -> Result<(),
 }
 
 /// Creates a record whose author is this node.
-fn create_record(part: &RecordsPart, app: &App, body: &[u8]) -> Result<Record, Problem> {
-    let expires_ms = part.ingress.now_ms().saturating_add(UNSIGNED_VALIDITY_MS);
-    header::create_record(app.context().node, &known_cluster(part)?, None, expires_ms, body)
+fn create_record(
+    part: &RecordsPart,
+    app: &App,
+    nonce: Option<String>,
+    expires_ms: Option<u64>,
+    body: &[u8],
+) -> Result<Record, Problem> {
+    let expires_ms = expires_ms.unwrap_or_else(|| part.ingress.now_ms().saturating_add(UNSIGNED_VALIDITY_MS));
+    header::create_record(app.context().node, &known_cluster(part)?, nonce, expires_ms, body)
         .map_err(|error| Problem::new(Code::Internal, format!("no randomness: {error}")))
 }
 

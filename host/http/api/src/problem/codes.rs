@@ -64,7 +64,7 @@ codes! {
         "the body is not JSON, a field is unknown or missing, or a value has the wrong type",
         "correct the value that the error names; nothing was done";
     BodyTooLarge "body_too_large" 413 "the body is too large",
-        "the body has more bytes than this route accepts", "send less; split a compensation into several";
+        "the body has more bytes than this route accepts", "send less, or split the request into several";
     BodyTruncated "body_truncated" 400 "the body is incomplete",
         "the body has fewer bytes than the request announced", "send the complete request again";
     BodyTimeout "body_timeout" 408 "the body arrived too slowly",
@@ -112,7 +112,8 @@ codes! {
         "the address is mistyped, or another payout has it", "`pingward payout show NAME` lists the addresses";
     CrossSite "cross_site" 403 "a browser sent this request from another site",
         "a page of another origin made the request, or a proxy did not forward the Host header",
-        "use the command line, or a page that this node serves; let the proxy send the Host header that it received";
+        "use the command line, or a page that this node serves; let the proxy send the Host header that it received. \
+         A page of an origin in rest.allowed_origins can submit signed records, and nothing else";
     BadEnvelope "bad_envelope" 400 "the envelope is invalid",
         "the body is not a DSSE envelope with the signatures that its type needs",
         "send {payloadType, payload, signatures: [{keyid, sig}]}, payload and sig in base64, keyid the key in hex";

@@ -50,6 +50,22 @@ async fn pages_of_allowed_origins_can_read_but_not_change() {
     assert_eq!(allowed(&ask_as(&open, "null", "GET", "/v1/status", &[]).await).unwrap(), "*");
 }
 
+#[tokio::test]
+async fn a_preflight_allows_a_post_only_for_records_and_allowed_origins() {
+    let rig = Rig::new().await;
+    let router = allow_origins(rig.router.clone(), &[PAGE.into()]);
+    let asked = [("access-control-request-method", "POST"), ("access-control-request-headers", "content-type")];
+    let preflight = ask_as(&router, PAGE, "OPTIONS", "/v1/records?wait=sealed", &asked).await;
+    assert_eq!(preflight.status, StatusCode::OK);
+    assert_eq!(preflight.headers["access-control-allow-origin"], PAGE);
+    assert_eq!(preflight.headers["access-control-allow-methods"], "GET,HEAD,POST");
+    assert!(preflight.headers["access-control-allow-headers"].to_str().unwrap().contains("content-type"));
+    for (origin, path) in [(PAGE, "/v1/records/retry"), ("https://evil.example", "/v1/records")] {
+        let preflight = ask_as(&router, origin, "OPTIONS", path, &asked).await;
+        assert_eq!(preflight.headers["access-control-allow-methods"], "GET,HEAD", "{origin} {path}");
+    }
+}
+
 /// The headers and bytes of a response to a client that accepts gzip.
 async fn get_gzip(rig: &Rig, path: &str) -> (HeaderMap, Bytes) {
     let request = Request::get(path).header("accept-encoding", "gzip, deflate, br").body(Body::empty()).unwrap();
