@@ -282,11 +282,16 @@ impl ApiClient {
         })
     }
 
-    /// Sends bytes to a route.
-    pub fn send_bytes<'a>(&'a self, route: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<Value, Failure>> {
-        Box::pin(async move {
-            self.change(Method::POST, route, RequestBody::new("application/octet-stream", bytes), UPLOAD_TIMEOUT).await
-        })
+    /// Sends bytes to a route, with an idempotency key that the caller can use again.
+    pub fn send_bytes<'a>(
+        &'a self,
+        route: &'a str,
+        bytes: Vec<u8>,
+        key: &str,
+    ) -> BoxFuture<'a, Result<Value, Failure>> {
+        let body =
+            RequestBody { idempotency_key: Some(key.into()), ..RequestBody::new("application/octet-stream", bytes) };
+        Box::pin(self.change(Method::POST, route, body, UPLOAD_TIMEOUT))
     }
 
     /// Sends a POST without a body, and never repeats it.

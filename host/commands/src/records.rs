@@ -1,6 +1,9 @@
 //! Commands for records and statements, and for the validators that sign them.
 
 pub mod record;
+mod resume;
 pub mod statement;
+pub(crate) mod submission;
+pub mod submit;
 pub mod validators;
 pub mod verify;

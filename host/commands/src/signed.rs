@@ -1,4 +1,4 @@
-//! Requests that people sign: claims, transfers, the requests of owners, and approvals.
+//! Requests that people sign: claims, transfers, records, the requests of owners, and approvals.
 //!
 //! A command builds a payload, and [`SignOptions`] either signs and submits it, or writes it to a file. The commands
 //! [`sign`] and [`submit`] continue with such a file, so that a key never has to be on a machine with a network.
@@ -140,7 +140,8 @@ impl SignOptions {
         })
     }
 
-    fn expires_ms(&self, signing: &SigningContext, kind: &PayloadKind) -> Result<u64, Failure> {
+    /// When a request of this kind expires, ms since 1970.
+    pub(crate) fn expires_ms(&self, signing: &SigningContext, kind: &PayloadKind) -> Result<u64, Failure> {
         if !self.is_sign_only() {
             return Ok(signing.expires_ms());
         }

@@ -60,8 +60,8 @@ impl ApiClient {
         }
     }
 
-    /// Sends a change with a new idempotency key, and repeats it if its answer was lost. `time_limit` applies to the
-    /// first request, and then to all repetitions together.
+    /// Sends a change with its idempotency key or a new one, and repeats it if its answer was lost. `time_limit` applies
+    /// to the first request, and then to all repetitions together.
     async fn change_once(
         &self,
         method: Method,
@@ -69,9 +69,11 @@ impl ApiClient {
         mut body: RequestBody,
         time_limit: Duration,
     ) -> Result<Value, Failure> {
-        let key = random_nonce()
-            .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
-        body.idempotency_key = Some(key);
+        if body.idempotency_key.is_none() {
+            let key = random_nonce()
+                .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
+            body.idempotency_key = Some(key);
+        }
         let first = self.request_json(method.clone(), route, Some(body.clone()), time_limit).await;
         let lost = match first {
             // The supers are being upgraded, or the cluster is new. The request had no effect.

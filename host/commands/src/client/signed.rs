@@ -52,7 +52,7 @@ impl SigningContext {
 
     /// Reads the id and the time from a node's status. `machine_ms` is this machine's time. It is used only if the
     /// status contains neither the cluster's time nor the time of the last settlement.
-    pub(super) fn of(status: &Status, machine_ms: u64) -> Result<Self, Failure> {
+    pub(crate) fn of(status: &Status, machine_ms: u64) -> Result<Self, Failure> {
         let cluster = status.cluster.as_ref().and_then(|cluster| cluster.parse().ok());
         let cluster = cluster.ok_or_else(|| {
             Failure::new(

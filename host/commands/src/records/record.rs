@@ -1,24 +1,18 @@
 //! Commands for users' records: submit, get, list and watch them, and retry batches.
 
-use std::path::PathBuf;
-
-use api::envelope::{Envelope, from_base64};
+use api::envelope::from_base64;
 use api::events::RecordsLaggedEvent;
-use api::header::{Header, random_nonce};
 use api::kinds::LAGGED;
 use api::request::RetryBody;
-use api::view::{CertificateView, Changed, RecordView, RecordsPage, Submitted};
-use clap::{Args, Subcommand, ValueEnum};
-use config::input;
+use api::view::{CertificateView, Changed, RecordView, RecordsPage};
+use clap::{Args, Subcommand};
 use http::Method;
 use kernel::IdPrefix;
-use kernel::base::envelope::RECORD_TYPE;
-use kernel::base::limits::RECORD_BODY;
 use kernel::base::plain;
-use net::keys::NodeKey;
 
+use super::submit::Submit;
 use crate::block_on;
-use crate::client::{SigningContext, decode};
+use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
@@ -27,9 +21,6 @@ use crate::options::source::{PageOptions, ReadOptions};
 use crate::options::values::optional_reason;
 use crate::read::events::{Event, EventReader};
 use crate::text::{Columns, field, note, pairs, pluralize, print_bytes, time};
-
-/// How long a submitted record may wait until it is ordered.
-const EXPIRES_MS: u64 = 10 * 60 * 1_000;
 
 /// Submit, get and list records, which the validators sign
 #[derive(Debug, Subcommand)]
@@ -57,117 +48,18 @@ impl RecordCommand {
     }
 }
 
-/// The state of a record to wait for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum WaitFor {
-    /// The record has a sequence number, stored by a majority of the supers
-    Ordered,
-    /// A quorum of validators has signed or refused it
-    Sealed,
-}
-
-/// Submit a record to a follower or validator
-///
-/// --config and --api select that follower or validator, not a super. With --key, that key signs the record, and its
-/// wallet pays the fee, if there is one; no token is needed. Without --key, the node itself is the author. Only the
-/// node's operator may do that, through the admin socket (--config) or with the admin token. `[records] raw = "open"`
-/// in the node's config allows it for everybody. If the validators refuse the record, the command prints the receipt
-/// and exits with 1.
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward record submit reading.json --key author.key --api http://127.0.0.1:8081
-  echo hello | pingward record submit - --api http://127.0.0.1:8081 --wait sealed --output json > receipt.json")]
-pub struct Submit {
-    /// The body: a file of at most 64 KiB, or `-` for standard input
-    #[arg(value_name = "FILE|-")]
-    file: PathBuf,
-    /// Sign the record with the key in this file
-    #[arg(long, value_name = "FILE")]
-    key: Option<PathBuf>,
-    /// The state to wait for
-    #[arg(long, value_enum, value_name = "FOR", default_value = "sealed")]
-    wait: WaitFor,
-    #[command(flatten)]
-    connection: ConnectionOptions,
-}
-
-impl Submit {
-    async fn run(self) -> Result<(), Failure> {
-        let body = read_body(&self.file)?;
-        let wait = if self.wait == WaitFor::Sealed { "?wait=sealed" } else { "" };
-        let route = format!("/v1/records{wait}");
-        let answer = match &self.key {
-            Some(file) => {
-                let key = NodeKey::load(file)
-                    .map_err(|error| Failure::new(error.to_string(), "create a key with `pingward key new FILE`"))?;
-                let api = self.connection.node_api()?;
-                let envelope = sign_record(&key, &SigningContext::fetch(&api).await?, &body)?;
-                api.send(Method::POST, &route, &envelope).await?
-            }
-            None => self.connection.node_api_with_any_rights()?.send_bytes(&route, body).await?,
-        };
-        self.connection.output.show(&answer, receipt_text)?;
-        if decode::<Submitted>(&answer)?.state == "refused" {
-            let hint = "the receipt has the reason, and `pingward policy list` shows the signing policy";
-            return Err(Failure::new("the validators refused the record", hint));
-        }
-        Ok(())
-    }
-}
-
-fn read_body(file: &std::path::Path) -> Result<Vec<u8>, Failure> {
-    let read = if file.as_os_str() == "-" {
-        input::Limited::new(std::io::stdin(), "the body", RECORD_BODY as u64).into_bytes()
-    } else {
-        input::read_bytes(file, RECORD_BODY as u64)
-    };
-    read.map_err(|error| {
-        if input::is_too_large(&error) {
-            let hint = "split it into several records, or record its digest and store the data elsewhere";
-            return Failure::new(format!("the body has more than {RECORD_BODY} bytes"), hint);
-        }
-        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
-    })
-}
-
-/// A record in an envelope that the key has signed.
-fn sign_record(key: &NodeKey, signing: &SigningContext, body: &[u8]) -> Result<Envelope, Failure> {
-    let nonce = random_nonce()
-        .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
-    let expires_ms = signing.now_ms.saturating_add(EXPIRES_MS);
-    let header = Header { cluster: signing.cluster.to_string(), nonce, expires_ms };
-    Ok(key.envelope(RECORD_TYPE, &header.payload(body)))
-}
-
 /// The decoded body of a record; `None` if the answer has none.
 fn body_of(record: &RecordView) -> Option<Vec<u8>> {
     record.body.as_deref().and_then(from_base64)
 }
 
 /// Why a record was refused; empty if it was signed.
-fn reason_of(certificate: Option<&CertificateView>) -> &str {
+pub(super) fn reason_of(certificate: Option<&CertificateView>) -> &str {
     certificate.map_or("", |certificate| &certificate.reason)
 }
 
-fn signers(certificate: &CertificateView) -> String {
+pub(super) fn signers(certificate: &CertificateView) -> String {
     pluralize(&certificate.signatures.len(), "validator", "validators")
-}
-
-fn receipt_text(answer: &Submitted) -> String {
-    let mut rows = vec![
-        ("digest", field(&answer.digest)),
-        ("sequence", field(&answer.sequence)),
-        ("batch", field(&answer.batch)),
-        ("state", field(&answer.state)),
-    ];
-    if let Some(certificate) = &answer.certificate {
-        let reason = reason_of(Some(certificate));
-        if !reason.is_empty() {
-            rows.push(("reason", reason.to_owned()));
-        }
-        rows.push(("signed by", signers(certificate)));
-    }
-    pairs(&rows)
 }
 
 /// Get a record and its certificate from any node

@@ -3,7 +3,7 @@
 use api::view::{ApproverView, ApproversView, ChangeRequestView, PolicyApproved};
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
-    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RECORD_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use serde_json::Value;
 
@@ -11,6 +11,7 @@ use super::summary::scopes_text;
 use crate::client::decode;
 use crate::failure::Failure;
 use crate::owner::{claim, keys, maintenance, object, payout_address, retire, transfer};
+use crate::records::submission::receipt_text;
 use crate::text::{Columns, field, pairs, time};
 
 /// The text that the command which prepared the request would have printed.
@@ -27,6 +28,7 @@ pub(super) fn answer_text(payload_type: &str, answer: &Value) -> Result<String, 
         APPROVAL_TYPE => approval_text(&decode(answer)?),
         CHANGE_APPROVAL_TYPE => change_request_text(&decode(answer)?),
         APPROVERS_TYPE => approvers_text(&decode(answer)?),
+        RECORD_TYPE => receipt_text(&decode(answer)?),
         _ => format!("{answer:#}\n"),
     })
 }

@@ -13,10 +13,11 @@ use api::view::to_json;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use futures_util::future::BoxFuture;
-use kernel::base::envelope::{APPROVERS_TYPE, verify};
+use kernel::base::envelope::{APPROVERS_TYPE, RECORD_TYPE, verify};
 use kernel::base::limits::SIGNED_PAYLOAD_BYTES;
+use kernel::records::record::Record;
 use kernel::signed::Proof;
-use kernel::{NodeId, Signature};
+use kernel::{Digest, NodeId, Signature};
 use net::keys::NodeKey;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -60,7 +61,8 @@ impl Request {
         Self::of_bytes(P::KIND, to_json(payload).to_string().into_bytes(), signers)
     }
 
-    fn of_bytes(kind: PayloadKind, payload: Vec<u8>, signers: &[Signer]) -> Result<Self, Failure> {
+    /// Like [`Self::new`], for a payload that is already encoded.
+    pub(crate) fn of_bytes(kind: PayloadKind, payload: Vec<u8>, signers: &[Signer]) -> Result<Self, Failure> {
         let has_fixed_signers = kind.signatures.start() == kind.signatures.end();
         let expected = signers.iter().filter(|_| has_fixed_signers).map(Signer::id).collect();
         let summary = Summary::of(kind.payload_type, &payload).map_err(invalid)?;
@@ -91,7 +93,8 @@ impl Request {
             .ok_or_else(|| invalid(format!("this release does not know the type `{}`", envelope.payload_type)))?;
         let proof = envelope.to_proof(kind.payload_type, 0..=*kind.signatures.end());
         let proof = proof.map_err(|problem| invalid(problem.detail))?;
-        if proof.payload.len() > SIGNED_PAYLOAD_BYTES {
+        // The summary checks the size of a record.
+        if kind.payload_type != RECORD_TYPE && proof.payload.len() > SIGNED_PAYLOAD_BYTES {
             return Err(invalid(format!("the payload has more than {SIGNED_PAYLOAD_BYTES} bytes")));
         }
         let mut request = Self::of_bytes(kind, proof.payload, &[])?;
@@ -180,6 +183,16 @@ impl Request {
         Err(Failure::new(message, "sign it on the machine with the key: `pingward sign FILE --key KEY_FILE`"))
     }
 
+    /// Whether it is a record, which goes to a follower or validator instead of a super.
+    pub(super) fn is_record(&self) -> bool {
+        self.kind.payload_type == RECORD_TYPE
+    }
+
+    /// The digest of a record; `None` until its author has signed.
+    pub(super) fn record_digest(&self) -> Option<Digest> {
+        self.signers().next().map(|author| Record::new(author, self.proof.payload.clone(), None).digest())
+    }
+
     /// Whether only an admin can submit it.
     pub(super) fn needs_admin(&self) -> bool {
         self.kind.payload_type == APPROVERS_TYPE
@@ -197,7 +210,7 @@ impl Request {
         })
     }
 
-    pub(super) fn envelope(&self) -> Envelope {
+    pub(crate) fn envelope(&self) -> Envelope {
         let encode = |(signer, signature): &(NodeId, Signature)| EnvelopeSignature {
             keyid: signer.to_string(),
             sig: BASE64.encode(signature.0),

@@ -90,6 +90,8 @@ pub(super) fn show_next_step(file: &Path, requests: &[Request], output: OutputOp
     output.print(&facts, |_| {
         let signing = format!("on the machine with the key, run: {sign} {file} --key KEY_FILE\nthen, ");
         let signing = if is_complete { "" } else { &signing };
-        format!("nothing was sent\n{signing}on a machine with a network, run: {submit} {file} --api URL\n")
+        let has_record = requests.iter().any(Request::is_record);
+        let receiver = if has_record { "a record needs the URL of a follower or validator\n" } else { "" };
+        format!("nothing was sent\n{signing}on a machine with a network, run: {submit} {file} --api URL\n{receiver}")
     })
 }

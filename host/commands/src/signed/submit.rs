@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use api::problem::Code;
+use api::text::shell_word;
 use clap::Args;
 use kernel::NodeId;
 use serde_json::{Value, json};
@@ -19,6 +20,7 @@ use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::options::resolve;
 use crate::options::values::reason;
+use crate::records::submission::{Submission, WaitFor};
 use crate::text::{pairs, pluralize, print, sentence, write_note};
 
 /// Number of nodes that the question names.
@@ -29,7 +31,8 @@ const NAMED_NODES: usize = 10;
 /// The files come from --sign-only and `pingward sign`. If several people have signed their own copies of a request,
 /// name all copies: their signatures are combined. A request takes effect once, however often you submit it.
 ///
-/// Only a list of approvers needs an admin's token or the super's config.
+/// Only a list of approvers needs an admin's token or the super's config. A record goes to a follower or validator,
+/// and fails unless the validators sign it.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward submit claim.json --api https://ward.example.org
@@ -55,7 +58,13 @@ impl Submit {
     async fn execute(self) -> Result<(), Failure> {
         let requests = read_requests(&self.files)?;
         let needs_admin = requests.iter().any(Request::needs_admin);
-        let api = if needs_admin { self.connection.operator_api()? } else { self.connection.api()? };
+        let api = if needs_admin {
+            self.connection.operator_api()?
+        } else if requests.iter().all(Request::is_record) {
+            self.connection.node_api()?
+        } else {
+            self.connection.api()?
+        };
         if self.confirm.is_asking() {
             write_note(&requests_text(&requests));
             write_note(&nodes_text(&api, &requests).await);
@@ -63,7 +72,7 @@ impl Submit {
         let count = pluralize(&requests.len(), "signed request", "signed requests");
         self.confirm.ask(&format!("Submit {count}? A request cannot be withdrawn."))?;
         if let [request] = requests.as_slice() {
-            let answer = request.submit(&api, self.reason).await.map_err(with_file_hint)?;
+            let answer = self.send(&api, request).await?;
             return match self.connection.output.output {
                 Format::Json => print(&format!("{answer:#}\n")),
                 Format::Table => print(&answer_text(request.kind.payload_type, &answer)?),
@@ -71,7 +80,7 @@ impl Submit {
         }
         let (mut results, mut failed) = (Vec::new(), 0);
         for request in &requests {
-            let answer = request.submit(&api, self.reason.clone()).await.map_err(with_file_hint);
+            let answer = self.send(&api, request).await;
             failed += usize::from(answer.is_err());
             if self.connection.output.output == Format::Table {
                 let subject = pairs(request.summary.rows.get(..1).unwrap_or_default());
@@ -90,6 +99,21 @@ impl Submit {
             return Ok(());
         }
         Err(Failure::new(format!("{failed} of {} requests failed", requests.len()), "the others were carried out"))
+    }
+
+    async fn send(&self, api: &ApiClient, request: &Request) -> Result<Value, Failure> {
+        if !request.is_record() {
+            return request.submit(api, self.reason.clone()).await.map_err(with_file_hint);
+        }
+        let files: Vec<String> = self.files.iter().map(|file| shell_word(&file.display().to_string())).collect();
+        let submission = Submission {
+            digest: request.record_digest(),
+            wait: WaitFor::Sealed,
+            repeat: format!("pingward submit {} --yes", files.join(" ")),
+            needs_input: false,
+            connection: self.connection.as_typed(),
+        };
+        submission.check(submission.send(&self.connection.node_api()?, request).await)
     }
 }
 

@@ -3,21 +3,27 @@
 //! The signer of a file trusts this text and not the machine that wrote the file. So it comes only from the signed bytes,
 //! and shows every field; a payload with an unknown or repeated field is refused.
 
+use api::header::{self, Header};
 use api::payload::{
     ApprovalPayload, ApproversPayload, ChangeApprovalPayload, ClaimAmount, ClaimPayload, KeyReplacementPayload,
     MaintenanceEndPayload, MaintenancePayload, ObjectionPayload, OwnerPayload, PayoutAddressPayload, RetirementPayload,
     TransferPayload,
 };
+use kernel::Digest;
 use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
-    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
+    MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RECORD_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use kernel::base::limits::{APPROVERS, SETTING_CHANGES};
+use kernel::base::plain;
 use kernel::points::address::PayoutAddress;
 use serde::de::DeserializeOwned;
 
 use crate::client::printable;
 use crate::text::{duration_text, pluralize, time};
+
+/// The longest body of a record that is shown as text, bytes.
+const SHOWN_BODY_BYTES: usize = 200;
 
 /// A request for people.
 #[derive(Clone, Debug)]
@@ -151,6 +157,19 @@ impl Summary {
                 let rows = approvers
                     .chain([("they approve", scopes_text(&require)), ("version", version.to_string())])
                     .collect();
+                Self::new(title, rows, cluster, None, expires_ms)
+            }
+            RECORD_TYPE => {
+                let (Header { cluster, nonce, expires_ms }, body) =
+                    header::split(payload).map_err(|error| error.to_string())?;
+                let title = format!(
+                    "Publish a record of {}; the key that signs pays any fee",
+                    pluralize(&body.len(), "byte", "bytes")
+                );
+                let mut rows = vec![("hash of body", Digest::of(body).to_string())];
+                let text = std::str::from_utf8(body).ok().filter(|text| text.len() <= SHOWN_BODY_BYTES);
+                rows.extend(text.map(|text| ("body", plain::line(text).into_owned())));
+                rows.push(("nonce", plain::line(&nonce).into_owned()));
                 Self::new(title, rows, cluster, None, expires_ms)
             }
             _ => return Err(format!("this release cannot show a request of the type `{payload_type}`")),

@@ -1,0 +1,184 @@
+//! How the submission of a record ends: with its receipt, or with a failure that names the digest and a way to continue
+//! without a duplicate. `record submit` and `submit` share this.
+
+use api::problem::Code;
+use api::view::Submitted;
+use clap::ValueEnum;
+use http::Method;
+use kernel::Digest;
+use serde_json::Value;
+
+use super::record::{reason_of, signers};
+use crate::client::{ApiClient, decode, is_bad_request, is_outcome_unknown};
+use crate::failure::Failure;
+use crate::signed::Request;
+use crate::text::{field, pairs};
+
+/// The state of a record to wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum WaitFor {
+    /// The record has a sequence number, stored by a majority of the supers
+    Ordered,
+    /// A quorum of validators has signed it; a refusal, or no verdict within 25 s, is a failure
+    Sealed,
+}
+
+impl WaitFor {
+    /// The route that submits a record. `expires_ms` is for a record whose author is the node.
+    pub(super) fn route(self, expires_ms: Option<u64>) -> String {
+        match (self, expires_ms) {
+            (Self::Ordered, None) => "/v1/records".into(),
+            (Self::Ordered, Some(expires_ms)) => format!("/v1/records?expires_ms={expires_ms}"),
+            (Self::Sealed, None) => "/v1/records?wait=sealed".into(),
+            (Self::Sealed, Some(expires_ms)) => format!("/v1/records?wait=sealed&expires_ms={expires_ms}"),
+        }
+    }
+}
+
+/// What a command knows about a record without the node's answer.
+#[derive(Clone, Debug)]
+pub(crate) struct Submission {
+    /// `None` if the node chooses a part of the record. It then recognises a repetition for an hour.
+    pub digest: Option<Digest>,
+    pub wait: WaitFor,
+    /// The command that sends the same record again, without the options of the connection.
+    pub repeat: String,
+    /// Whether that command reads the body from standard input.
+    pub needs_input: bool,
+    /// The options of the connection, each after a space.
+    pub connection: String,
+}
+
+impl Submission {
+    /// Sends a signed record.
+    pub async fn send(&self, api: &ApiClient, record: &Request) -> Result<Value, Failure> {
+        api.send(Method::POST, &self.wait.route(None), &record.envelope()).await
+    }
+
+    /// Returns the node's answer if the record has reached the awaited state.
+    pub fn check(&self, answer: Result<Value, Failure>) -> Result<Value, Failure> {
+        let answer = answer.map_err(|failure| self.explain(failure))?;
+        let receipt: Submitted = decode(&answer).map_err(|failure| self.explain(failure))?;
+        let digest = field(&receipt.digest);
+        let failure = match receipt.state.as_ref() {
+            "signed" => return Ok(answer),
+            "ordered" if self.wait == WaitFor::Ordered => return Ok(answer),
+            "refused" => Failure::new(
+                format!("the validators refused the record {digest}: {}", reason_of(receipt.certificate.as_ref())),
+                format!(
+                    "this verdict is final, and {} shows it. Submit a new record only if the signing policy allows it",
+                    self.get_command(&digest)
+                ),
+            ),
+            _ => Failure::new(
+                format!("the record {digest} is ordered, but the validators have not signed it yet"),
+                format!("the cluster keeps it until they decide. {}", self.next_steps(Some(&digest))),
+            ),
+        };
+        Err(failure.with("digest", digest).with("state", receipt.state))
+    }
+
+    /// Adds the digest and the next steps to the failure of a request.
+    fn explain(&self, mut failure: Failure) -> Failure {
+        let digest = self.digest.map(|digest| digest.to_string());
+        let is_never_accepted = is_bad_request(&failure)
+            || matches!(failure.known_code(), Some(Code::AskANode | Code::SignIt | Code::BodyTooLarge));
+        let next_steps = self.next_steps(digest.as_deref());
+        failure.hint = match (&digest, failure.hint.take()) {
+            (Some(digest), _) if failure.has_code(Code::Expired) => Some(format!(
+                "it is too late to send this record. Submit a new one, unless {} finds this one",
+                self.get_command(digest)
+            )),
+            _ if is_outcome_unknown(&failure) => Some(format!("the record may have been accepted. {next_steps}")),
+            // No attempt has created a record, so the corrected command makes no duplicate.
+            (_, hint) if is_never_accepted => hint,
+            // The node may have forwarded the record before it failed, or in an attempt whose answer was lost.
+            (_, Some(hint)) => Some(format!("{hint}. {next_steps}")),
+            (_, None) => Some(next_steps),
+        };
+        let Some(digest) = digest else { return failure };
+        failure.message = format!("record {digest}: {}", failure.message);
+        failure.with("digest", digest)
+    }
+
+    fn next_steps(&self, digest: Option<&str>) -> String {
+        let input = if self.needs_input { " with the same input" } else { "" };
+        let deadline = if self.digest.is_none() { " within an hour" } else { "" };
+        let command = format!("{}{}", self.repeat, self.connection);
+        let repeat = format!("To continue without a duplicate, run `{command}`{input}{deadline}");
+        match digest {
+            Some(digest) => format!("{repeat}. Once the record is sealed, {} shows it", self.get_command(digest)),
+            None => repeat,
+        }
+    }
+
+    fn get_command(&self, digest: &str) -> String {
+        format!("`pingward record get {digest}{}`", self.connection)
+    }
+}
+
+pub(crate) fn receipt_text(answer: &Submitted) -> String {
+    let mut rows = vec![
+        ("digest", field(&answer.digest)),
+        ("sequence", field(&answer.sequence)),
+        ("batch", field(&answer.batch)),
+        ("state", field(&answer.state)),
+    ];
+    if let Some(certificate) = &answer.certificate {
+        let reason = reason_of(Some(certificate));
+        if !reason.is_empty() {
+            rows.push(("reason", reason.to_owned()));
+        }
+        rows.push(("signed by", signers(certificate)));
+    }
+    pairs(&rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const REPEAT: &str = "`pingward record submit a --resume 1 --api b`";
+
+    fn digest() -> String {
+        Digest::of(b"record").to_string()
+    }
+
+    fn submission(wait: WaitFor) -> Submission {
+        let (repeat, connection) = ("pingward record submit a --resume 1".into(), " --api b".into());
+        Submission { digest: Some(Digest::of(b"record")), wait, repeat, needs_input: false, connection }
+    }
+
+    #[test]
+    fn only_a_signed_record_ends_the_wait_for_a_seal_with_success() {
+        let check = |wait, state| {
+            submission(wait).check(Ok(json!({ "digest": digest(), "sequence": 1, "batch": 1, "state": state })))
+        };
+        assert!(check(WaitFor::Sealed, "signed").is_ok() && check(WaitFor::Ordered, "ordered").is_ok());
+        for (state, can_continue) in [("ordered", true), ("refused", false)] {
+            let failure = check(WaitFor::Sealed, state).unwrap_err();
+            assert!(failure.message.contains(&digest()) && failure.to_json()["state"] == state, "{failure}");
+            let hint = failure.hint.unwrap();
+            assert!(hint.contains(&format!("`pingward record get {} --api b`", digest())), "{hint}");
+            assert_eq!(hint.contains(REPEAT), can_continue, "{hint}");
+        }
+    }
+
+    #[test]
+    fn every_failure_names_the_digest_and_a_safe_next_step() {
+        for (code, expected) in [
+            (Code::OutcomeUnknown, REPEAT),
+            (Code::NoSuper, REPEAT),
+            (Code::BadToken, REPEAT),
+            (Code::Expired, "unless `pingward record get sha256:"),
+            (Code::SignIt, "the node's hint"),
+        ] {
+            let failure = Failure::new("failed", "the node's hint").with_code(code).with("status", code.row().status);
+            let failure = submission(WaitFor::Sealed).check(Err(failure)).unwrap_err();
+            assert!(failure.message.contains(&digest()) && failure.to_json()["digest"] == digest(), "{failure}");
+            assert!(failure.hint.as_ref().unwrap().contains(expected), "{failure}");
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! `record submit`: sends a record, or writes it to a file for a later `submit`.
+//!
+//! The cluster orders each digest once. This command chooses the record's nonce and expiry, also if the node is the
+//! author. It therefore knows the digest without an answer, and `--resume` can build the same record again.
+
+use std::path::{Path, PathBuf};
+
+use api::header::Header;
+use api::payload::PayloadKind;
+use api::problem::Code;
+use api::text::shell_word;
+use api::view::Status;
+use clap::Args;
+use config::input;
+use kernel::base::limits::RECORD_BODY;
+use kernel::records::record::Record;
+use kernel::{Digest, NodeId};
+use net::cluster_time::system_time_ms;
+use rest::signed::read_envelope;
+use serde_json::Value;
+
+use super::resume::ResumeId;
+use super::submission::{Submission, WaitFor, receipt_text};
+use crate::client::{ApiClient, SigningContext, unless_private};
+use crate::failure::Failure;
+use crate::options::connection::ConnectionOptions;
+use crate::signed::{Request, SignOptions};
+
+/// Submit a record to a follower or validator
+///
+/// --config and --api select that follower or validator, not a super. With --key, that key signs the record, and its
+/// wallet pays the fee, if there is one; no token is needed. Without --key, the node itself is the author. Only the
+/// node's operator may do that, through the admin socket (--config) or with the admin token. `[records] raw = "open"`
+/// in the node's config allows it for everybody.
+///
+/// By default, the command exits with 1 unless the validators have signed the record. Each run creates a new record, so
+/// do not simply repeat a failed one: its error names the digest, and the command that sends the same record again.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record submit reading.json --key author.key --api http://127.0.0.1:8081
+  echo hello | pingward record submit - --api http://127.0.0.1:8081 --wait sealed --output json > receipt.json
+  pingward record submit reading.json --key author.key --sign-only record.json")]
+pub struct Submit {
+    /// The body: a file of at most 64 KiB, or `-` for standard input
+    #[arg(value_name = "FILE|-")]
+    file: PathBuf,
+    /// Sign the record with the key in this file
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// The state to wait for
+    #[arg(long, value_enum, value_name = "FOR", default_value = "sealed", conflicts_with = "sign_only")]
+    wait: WaitFor,
+    /// Send the record of a failed run again, without a duplicate; the error of that run has the ID
+    #[arg(long, value_name = "ID", conflicts_with = "sign_only")]
+    resume: Option<ResumeId>,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+    #[command(flatten)]
+    sign: SignOptions,
+}
+
+impl Submit {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        if self.sign.is_sign_only() && self.key.is_none() {
+            return Err(Failure::usage("--sign-only needs an author", "add --key with a key file or a public key"));
+        }
+        let body = read_body(&self.file)?;
+        let mut id = self.resume.clone().map_or_else(ResumeId::random, Ok)?;
+        let Some(key) = &self.key else { return self.submit_as_node(id, body).await };
+        let (signer, api) = (self.sign.signer(key)?, self.connection.node_api()?);
+        let signing = self.sign.context(&api).await?;
+        let record = self.build_record(&mut id, signer.id(), &signing, &body)?;
+        let request = Request::of_bytes(PayloadKind::RECORD, record.payload.clone(), &[signer])?;
+        if self.sign.write(std::slice::from_ref(&request), self.connection.output)? {
+            return Ok(());
+        }
+        let submission = self.submission(Some(record.digest()), Some(&id));
+        self.finish(&submission, submission.send(&api, &request).await)
+    }
+
+    /// Sends the body as it is, so that the node becomes its author.
+    async fn submit_as_node(&self, mut id: ResumeId, body: Vec<u8>) -> Result<(), Failure> {
+        let api = self.connection.node_api_with_any_rights()?;
+        // The node takes an envelope for the signed record that is in it. No ID for --resume belongs to such a body.
+        if let Some(envelope) = read_envelope(&body).filter(|_| self.resume.is_none()) {
+            let digest = envelope.ok().map(|signed| Record::new(signed.signer, signed.payload, None).digest());
+            let submission = self.submission(digest, None);
+            return self.finish(&submission, api.send_bytes(&self.wait.route(None), body, &id.nonce).await);
+        }
+        let mut digest = None;
+        if let Some((node, signing)) = read_node(&api).await?.filter(|_| self.resume.is_none() || id.is_exact()) {
+            digest = Some(self.build_record(&mut id, node, &signing, &body)?.digest());
+        }
+        let mut answer = api.send_bytes(&self.wait.route(id.expires_ms()), body.clone(), &id.nonce).await;
+        // Nodes before 0.10.0 refuse the parameter, and choose the expiry themselves.
+        if id.is_exact() && answer.as_ref().is_err_and(|failure| failure.has_code(Code::BadQuery)) {
+            (digest, id) = (None, id.without_expiry());
+            answer = api.send_bytes(&self.wait.route(None), body, &id.nonce).await;
+        }
+        self.finish(&self.submission(digest, Some(&id)), answer)
+    }
+
+    /// Builds the record of `id`, and binds a new `id` to it.
+    fn build_record(
+        &self,
+        id: &mut ResumeId,
+        author: NodeId,
+        signing: &SigningContext,
+        body: &[u8],
+    ) -> Result<Record, Failure> {
+        let expires_ms = match id.expires_ms() {
+            Some(expires_ms) => expires_ms,
+            None if self.resume.is_some() => {
+                return Err(Failure::usage("--resume: this ID is of a run without --key", "leave out --key"));
+            }
+            None => self.sign.expires_ms(signing, &PayloadKind::RECORD)?,
+        };
+        let header = Header { cluster: signing.cluster.to_string(), nonce: id.nonce.clone(), expires_ms };
+        let record = Record::new(author, header.payload(body), None);
+        id.bind(expires_ms, record.digest())?;
+        Ok(record)
+    }
+
+    fn submission(&self, digest: Option<Digest>, id: Option<&ResumeId>) -> Submission {
+        let word = |path: &Path| shell_word(&path.display().to_string());
+        let mut repeat = format!("pingward record submit {}", word(&self.file));
+        repeat.extend(self.key.as_deref().map(|key| format!(" --key {}", word(key))));
+        repeat.extend(id.map(|id| format!(" --resume {id}")));
+        if self.wait == WaitFor::Ordered {
+            repeat.push_str(" --wait ordered");
+        }
+        // Without a key, this command uses ./node.toml by default, but `record get` does not.
+        let connection = if self.key.is_some() { self.connection.clone() } else { self.connection.or_own_folder() };
+        let needs_input = self.file.as_os_str() == "-";
+        Submission { digest, wait: self.wait, repeat, needs_input, connection: connection.as_typed() }
+    }
+
+    /// Prints the receipt if there is one, also of a record that is not signed.
+    fn finish(&self, submission: &Submission, answer: Result<Value, Failure>) -> Result<(), Failure> {
+        let printed = answer.as_ref().map_or(Ok(()), |answer| self.connection.output.show(answer, receipt_text));
+        // A closed output ends a command with 0, so it must not hide a failure.
+        submission.check(answer).and(printed)
+    }
+}
+
+/// The node's key, and its cluster with the time. `None` if the node shows them only for a token.
+async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, Failure> {
+    let Some(status) = unless_private(api.read::<Status>("/v1/status").await)? else { return Ok(None) };
+    let signing = SigningContext::of(&status, system_time_ms())?;
+    Ok(NodeId::parse(&status.node).ok().map(|node| (node, signing)))
+}
+
+fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
+    let read = if file.as_os_str() == "-" {
+        input::Limited::new(std::io::stdin(), "the body", RECORD_BODY as u64).into_bytes()
+    } else {
+        input::read_bytes(file, RECORD_BODY as u64)
+    };
+    read.map_err(|error| {
+        if input::is_too_large(&error) {
+            let hint = "split it into several records, or record its digest and store the data elsewhere";
+            return Failure::new(format!("the body has more than {RECORD_BODY} bytes"), hint);
+        }
+        Failure::new(format!("{} cannot be read: {error}", file.display()), "name a file, or `-` for standard input")
+    })
+}
