@@ -24,6 +24,7 @@ use crate::connect::{CONNECT_TIMEOUT, ConnectError, connect};
 use crate::keys::NodeKey;
 use crate::known_peers::{KnownPeers, KnownPeersError};
 use crate::network_faults::NetworkFaults;
+use crate::pace::{Download, Upload, Window};
 use crate::tls::{self, ClientTls, TlsError};
 
 /// Timeout for each step of a connection.
@@ -31,8 +32,6 @@ pub const DIAL_TIMEOUT: Duration = CONNECT_TIMEOUT;
 // The server uses the same values, see `listen::http`.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
-/// Flow-control window, bytes. A whole batch of records fits into it, so its transfer takes one round trip.
-const WINDOW_BYTES: u32 = 1 << 20;
 
 /// Why a super could not be reached.
 #[derive(Debug, thiserror::Error)]
@@ -109,8 +108,9 @@ pub fn dial<'a>(
     within: Duration,
 ) -> BoxFuture<'a, Result<(Channel, NodeId), DialError>> {
     Box::pin(async move {
-        let (stream, presented) = open_tls(key, known, network_faults, to, from, within, |_| ()).await?;
-        Ok((open_channel(stream, to).await?, presented))
+        let socket = open_tcp(to, from, within).await?;
+        let (stream, presented) = open_tls(key, known, network_faults, to, socket, within, |_| ()).await?;
+        Ok((open_channel(stream, to, Window::LARGEST).await?, presented))
     })
 }
 
@@ -134,11 +134,12 @@ pub async fn dial_for_stream(
     from: LocalEndpoint,
     within: Duration,
 ) -> Result<(SuperConnection, NodeId), DialError> {
-    let (stream, presented) = open_tls(key, known, network_faults, to, from, within, ClientTls::offer_direct).await?;
+    let socket = open_tcp(to, from, within).await?;
+    let (stream, presented) = open_tls(key, known, network_faults, to, socket, within, ClientTls::offer_direct).await?;
     if tls::is_direct(stream.get_ref().1) {
         return Ok((SuperConnection::Direct(stream), presented));
     }
-    Ok((SuperConnection::Grpc(open_channel(stream, to).await?), presented))
+    Ok((SuperConnection::Grpc(open_channel(stream, to, Window::LARGEST).await?), presented))
 }
 
 async fn open_tls(
@@ -146,12 +147,11 @@ async fn open_tls(
     known: &KnownPeers,
     network_faults: &NetworkFaults,
     to: &PeerAddress,
-    from: LocalEndpoint,
+    socket: impl Io,
     within: Duration,
     adjust: fn(&mut ClientTls),
 ) -> Result<(Box<TlsConnection>, NodeId), DialError> {
     let address = host_port(to);
-    let socket = open_tcp(to, from, within).await?;
     let known_key = known.key(&address);
     let socket = network_faults.wrap(socket, key.id(), to.key.or(known_key));
     let mut client_tls = ClientTls::new(key, to.key.or(known_key))?;
@@ -185,7 +185,7 @@ pub fn check_key(known: &KnownPeers, to: &PeerAddress, presented: NodeId) -> Res
     }
 }
 
-async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Channel, DialError> {
+async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress, window: Window) -> Result<Channel, DialError> {
     // When the connection ends, the channel tries to reconnect. That must fail, because each new connection must start
     // with a new hello.
     let mut io = Some(TokioIo::new(stream));
@@ -197,8 +197,8 @@ async fn open_channel(stream: Box<TlsConnection>, to: &PeerAddress) -> Result<Ch
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_ANSWER)
         .keep_alive_while_idle(true)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
+        .initial_stream_window_size(window.setting())
+        .initial_connection_window_size(window.setting())
         .buffer_size(4)
         .connect_with_connector(connector)
         .await
@@ -239,5 +239,43 @@ pub struct Dialer {
 impl Dialer {
     pub async fn connect(&self, to: &PeerAddress) -> Result<(Channel, NodeId), CallError> {
         Ok(dial(&self.key, &self.known, &self.network_faults, to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?)
+    }
+
+    /// Connects for a download, of which at most `window` is in flight.
+    ///
+    /// HTTP/2 grants each connection its first 64 KiB. Until those have arrived, each concurrent call has a window of
+    /// its own.
+    pub async fn connect_paced(&self, to: &PeerAddress, window: Window) -> Result<(Channel, Download), CallError> {
+        let (channel, _, download) = self.dial_paced(to, window).await?;
+        Ok((channel, download))
+    }
+
+    /// Like [`Self::connect_paced`], and also returns the key of the other node.
+    pub(crate) fn dial_paced<'a>(
+        &'a self,
+        to: &'a PeerAddress,
+        window: Window,
+    ) -> BoxFuture<'a, Result<(Channel, NodeId, Download), DialError>> {
+        Box::pin(async move {
+            let (socket, download) = Download::measure(open_tcp(to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?, window);
+            let (stream, presented) = self.handshake(to, socket).await?;
+            Ok((open_channel(stream, to, window).await?, presented, download))
+        })
+    }
+
+    /// Connects for a paced upload.
+    pub fn connect_for_upload<'a>(
+        &'a self,
+        to: &'a PeerAddress,
+    ) -> BoxFuture<'a, Result<(Channel, Upload), CallError>> {
+        Box::pin(async move {
+            let (socket, upload) = Upload::limit(open_tcp(to, LocalEndpoint::ANY, DIAL_TIMEOUT).await?);
+            let (stream, _) = self.handshake(to, socket).await?;
+            Ok((open_channel(stream, to, Window::SMALLEST).await?, upload))
+        })
+    }
+
+    async fn handshake(&self, to: &PeerAddress, socket: impl Io) -> Result<(Box<TlsConnection>, NodeId), DialError> {
+        open_tls(&self.key, &self.known, &self.network_faults, to, socket, DIAL_TIMEOUT, |_| ()).await
     }
 }

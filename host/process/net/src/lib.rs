@@ -4,7 +4,7 @@
 //! opens them with [`dial`] on top of [`connect`], remembers the keys that it has met in [`known_peers`], and accepts connections within the
 //! limits of [`listen`], for the services of [`grpc`].
 //! It learns the addresses of supers and validators from the [`directory_cache`], and enters a
-//! cluster through [`joining`].
+//! cluster through [`joining`]. A follower's bulk transfers keep to the [`pace`] of its line.
 //!
 //! All background work of a node runs in [`tasks`], so that a node can drain or stop as a whole.
 //!
@@ -30,6 +30,7 @@ pub mod keys;
 pub mod known_peers;
 pub mod listen;
 pub mod network_faults;
+pub mod pace;
 pub mod platform;
 pub mod retry;
 pub mod tasks;

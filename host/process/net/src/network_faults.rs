@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use kernel::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf, duplex};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -93,7 +92,7 @@ impl NetworkFaults {
 
     /// Puts the simulated network between a socket and the node that opened it. `to` is the expected key of the other
     /// side, if known.
-    pub fn wrap(&self, socket: TcpStream, from: NodeId, to: Option<NodeId>) -> Box<dyn Io> {
+    pub fn wrap(&self, socket: impl Io, from: NodeId, to: Option<NodeId>) -> Box<dyn Io> {
         let (Some(faults), Some(to)) = (&self.faults, to) else { return Box::new(socket) };
         let (ours, theirs) = duplex(CHUNK_BYTES);
         let (from_node, to_node) = tokio::io::split(theirs);
@@ -159,7 +158,7 @@ where
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
     use tokio::time::timeout;
 
     use super::*;

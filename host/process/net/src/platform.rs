@@ -15,9 +15,12 @@ use wire::{pb, records};
 use crate::call::{CallError, answer_within};
 use crate::cluster_time::system_time_ms;
 use crate::dial::{self, DialError, Dialer, LocalEndpoint, SuperConnection};
+use crate::pace::Window;
 
-/// Timeout for the answer to a request for the directory.
+/// A request for the directory fails if nothing arrives for this time.
 pub const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for a whole directory that arrives slowly.
+const SLOW_DIRECTORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The clocks, the random numbers and the network of a machine. Timers use [`tokio::time`] directly.
 pub trait Platform: Debug + Send + Sync {
@@ -96,10 +99,12 @@ impl Platform for System {
         cluster: &'a str,
     ) -> BoxFuture<'a, Result<(Vec<u8>, NodeId), CallError>> {
         Box::pin(async move {
-            let (channel, key) = dialer.connect(to).await?;
+            let (channel, key, download) = dialer.dial_paced(to, Window::SMALLEST).await?;
             let mut client = IntakeClient::new(channel).max_decoding_message_size(records::MESSAGE_BYTES);
             let call = client.directory(pb::DirectoryRequest { cluster: cluster.to_owned(), about: None });
-            Ok((answer_within(DIRECTORY_TIMEOUT, call).await?.into_inner().envelope, key))
+            let answer =
+                download.unpaced().receive(DIRECTORY_TIMEOUT, answer_within(SLOW_DIRECTORY_TIMEOUT, call)).await;
+            Ok((answer.map_err(|_| CallError::Timeout)??.into_inner().envelope, key))
         })
     }
 }
