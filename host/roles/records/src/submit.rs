@@ -3,6 +3,8 @@
 //! The node forwards records that arrive at about the same time together, and signs them once. If a super fails or does
 //! not answer, the node retries with another super. That is safe, because a record is identified by its digest and gets
 //! only one sequence number.
+//!
+//! A follower paces its forwards, so that they do not delay its pongs. See [`net::pace`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,8 +22,9 @@ use net::call::{CallError, answer_within};
 use net::cluster_time::ClusterTime;
 use net::dial::Dialer;
 use net::directory_cache::Supers;
+use net::pace::{Upload, Window};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -35,11 +38,14 @@ use wire::stagger::first_success;
 const QUEUE_CAPACITY: usize = 2_048;
 /// Maximum size of the records in one forward, bytes.
 const FORWARD_BYTES: usize = 1 << 20;
+/// Maximum size of a paced forward, in windows. A slow line then carries a forward in less than two seconds.
+const FORWARD_WINDOWS: usize = 4;
 /// While a forward is in flight, the next one waits this long for more records.
 const BATCH_WAIT: Duration = Duration::from_millis(2);
 /// Maximum number of forwards in flight.
 const IN_FLIGHT: usize = 2;
-/// Timeout for a super's answer. After it, the node tries another super.
+/// Timeout for a super's answer. After it, the node tries another super. On a paced connection, it starts when the last
+/// byte is sent.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// No new attempt starts after this time; the submitter then gets the last error.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,6 +59,8 @@ const FORWARD_LIFETIME_MS: u64 = 10 * 60 * 1_000;
 pub struct Ingress {
     queue: mpsc::Sender<PendingRecord>,
     time: ClusterTime,
+    /// Changes whenever a super has accepted a forward.
+    delivered: watch::Receiver<()>,
 }
 
 #[derive(Debug)]
@@ -64,11 +72,32 @@ struct PendingRecord {
 impl Ingress {
     /// Creates the ingress, and a future that forwards its records until `stop`. The caller must spawn the future.
     pub fn new(dialer: Dialer, supers: Supers, stop: CancellationToken) -> (Self, BoxFuture<'static, ()>) {
+        Self::create(dialer, supers, false, stop)
+    }
+
+    /// Like [`Self::new`], for a node that must answer pings.
+    pub fn paced(dialer: Dialer, supers: Supers, stop: CancellationToken) -> (Self, BoxFuture<'static, ()>) {
+        Self::create(dialer, supers, true, stop)
+    }
+
+    fn create(
+        dialer: Dialer,
+        supers: Supers,
+        is_paced: bool,
+        stop: CancellationToken,
+    ) -> (Self, BoxFuture<'static, ()>) {
         let (queue, pending) = mpsc::channel(QUEUE_CAPACITY);
         let time = dialer.known.time().clone();
-        let link =
-            Arc::new(SuperLink { dialer, supers, current: tokio::sync::Mutex::new(None), next_super: Mutex::new(0) });
-        (Self { queue, time }, Box::pin(forward_all(link, pending, stop)))
+        let link = Arc::new(SuperLink {
+            dialer,
+            supers,
+            is_paced,
+            window: Mutex::new(if is_paced { Window::SMALLEST } else { Window::LARGEST }),
+            delivered: watch::Sender::new(()),
+            current: tokio::sync::Mutex::new(None),
+            next_super: Mutex::new(0),
+        });
+        (Self { queue, time, delivered: link.delivered.subscribe() }, Box::pin(forward_all(link, pending, stop)))
     }
 
     /// This node's estimate of the cluster's time, ms since 1970.
@@ -81,7 +110,7 @@ impl Ingress {
     /// # Errors
     /// [`RecordRejection`]. The record was rejected, or it is unknown whether it was accepted.
     pub async fn submit(&self, record: Record) -> Result<OrderResult, RecordRejection> {
-        let (answer, answered) = oneshot::channel();
+        let (answer, mut answered) = oneshot::channel();
         match timeout(ANSWER_TIMEOUT, self.queue.send(PendingRecord { record, answer })).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Err(RecordRejection::new(RejectionCode::Stopping, "this node is stopping")),
@@ -90,7 +119,16 @@ impl Ingress {
                 return Err(RecordRejection::new(RejectionCode::Busy, detail));
             }
         }
-        match timeout(RETRY_TIMEOUT + ANSWER_TIMEOUT, answered).await {
+        let mut delivered = self.delivered.clone();
+        let answer = loop {
+            delivered.mark_unchanged();
+            let answer = timeout(RETRY_TIMEOUT + ANSWER_TIMEOUT, &mut answered).await;
+            // On a slow line, earlier records can take longer than the timeout. The wait goes on while they advance.
+            if answer.is_ok() || !delivered.has_changed().unwrap_or(false) {
+                break answer;
+            }
+        };
+        match answer {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) | Err(_) => Err(RecordRejection::new(
                 RejectionCode::OutcomeUnknown,
@@ -102,8 +140,13 @@ impl Ingress {
 
 async fn forward_all(link: Arc<SuperLink>, pending: mpsc::Receiver<PendingRecord>, stop: CancellationToken) {
     let mut batcher = Batcher::new(pending, IN_FLIGHT, |pending| (1, pending.record.payload.len()));
-    let limits = || BatchLimits { records: FORWARD_RECORDS, bytes: FORWARD_BYTES, wait: BATCH_WAIT };
-    while let Some(Some((batch, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
+    let limits = || BatchLimits { records: FORWARD_RECORDS, bytes: link.forward_bytes(), wait: BATCH_WAIT };
+    while let Some(Some((mut batch, permit))) = stop.run_until_cancelled(batcher.next(limits)).await {
+        // A submitter that gave up will retry. Its abandoned attempts must not use up a slow line.
+        batch.retain(|pending| !pending.answer.is_closed());
+        if batch.is_empty() {
+            continue;
+        }
         let link = Arc::clone(&link);
         tokio::spawn(async move {
             link.deliver(batch).await;
@@ -116,6 +159,10 @@ async fn forward_all(link: Arc<SuperLink>, pending: mpsc::Receiver<PendingRecord
 struct SuperLink {
     dialer: Dialer,
     supers: Supers,
+    is_paced: bool,
+    /// The window after the last forward.
+    window: Mutex<Window>,
+    delivered: watch::Sender<()>,
     current: tokio::sync::Mutex<Option<Arc<SubmitStream>>>,
     next_super: Mutex<usize>,
 }
@@ -135,6 +182,8 @@ enum OpenError {
 struct SubmitStream {
     cluster: ClusterId,
     out: mpsc::Sender<pb::ForwardRecords>,
+    /// `None` if the connection is not paced.
+    upload: Option<Upload>,
     waiting: Arc<Mutex<PendingCalls>>,
     /// Cancelled when the stream has ended or must not be used again.
     broken: CancellationToken,
@@ -147,6 +196,10 @@ struct PendingCalls {
 }
 
 impl SuperLink {
+    fn forward_bytes(&self) -> usize {
+        FORWARD_BYTES.min(FORWARD_WINDOWS * self.window.lock().bytes())
+    }
+
     /// Delivers records to a super, and retries until `RETRY_TIMEOUT` has passed.
     async fn deliver(&self, batch: Vec<PendingRecord>) {
         let deadline = Instant::now() + RETRY_TIMEOUT;
@@ -167,6 +220,7 @@ impl SuperLink {
         };
         match result {
             Ok(results) => {
+                self.delivered.send_replace(());
                 for (answer, ordered) in answers.into_iter().zip(results) {
                     let _gone = answer.send(Ok(ordered));
                 }
@@ -197,20 +251,28 @@ impl SuperLink {
             stream.broken.cancel();
             return Err(unknown());
         }
-        match timeout(ANSWER_TIMEOUT, answered).await {
-            Ok(Ok(Ok(results))) if results.len() == records.len() => Ok(results),
-            Ok(Ok(Ok(_))) => {
+        let answer = match &stream.upload {
+            Some(upload) => {
+                let answer = upload.answer(ANSWER_TIMEOUT, answered).await;
+                *self.window.lock() = upload.window();
+                answer
+            }
+            None => timeout(ANSWER_TIMEOUT, answered).await.ok(),
+        };
+        match answer {
+            Some(Ok(Ok(results))) if results.len() == records.len() => Ok(results),
+            Some(Ok(Ok(_))) => {
                 Err(RecordRejection::new(RejectionCode::Internal, "the super sent a wrong number of results"))
             }
-            Ok(Ok(Err(why))) => {
+            Some(Ok(Err(why))) => {
                 if why.code.can_retry() {
                     // Another super may accept the records, so the next attempt uses another one.
                     stream.broken.cancel();
                 }
                 Err(why)
             }
-            Ok(Err(_)) => Err(unknown()),
-            Err(_) => {
+            Some(Err(_)) => Err(unknown()),
+            None => {
                 stream.broken.cancel();
                 Err(unknown())
             }
@@ -253,7 +315,12 @@ impl SuperLink {
 
     async fn connect(&self, to: &PeerAddress) -> Result<SubmitStream, OpenError> {
         let cluster = self.dialer.known.cluster().ok_or(OpenError::NotAccepted)?;
-        let (channel, _) = self.dialer.connect(to).await?;
+        let (channel, upload) = if self.is_paced {
+            let (channel, upload) = self.dialer.connect_for_upload(to).await?;
+            (channel, Some(upload))
+        } else {
+            (self.dialer.connect(to).await?.0, None)
+        };
         let mut client = IntakeClient::new(channel)
             .max_decoding_message_size(records::MESSAGE_BYTES)
             .max_encoding_message_size(records::MESSAGE_BYTES);
@@ -261,7 +328,7 @@ impl SuperLink {
         let answer = answer_within(ANSWER_TIMEOUT, client.forward(ReceiverStream::new(outbound))).await?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
-        let open = SubmitStream { cluster, out, waiting: Arc::default(), broken: CancellationToken::new() };
+        let open = SubmitStream { cluster, out, upload, waiting: Arc::default(), broken: CancellationToken::new() };
         let (waiting, broken) = (Arc::clone(&open.waiting), open.broken.clone());
         tokio::spawn(async move {
             loop {

@@ -39,7 +39,7 @@ pub(super) fn start_records(
     let (config, tasks) = (&base.config, &base.tasks);
     let draining = tasks.draining();
     let supers = watch_supers(directory_cache.known(), Some(follower_view.clone()), tasks);
-    let (ingress, forwarding) = Ingress::new(dialer.clone(), supers.clone(), draining.clone());
+    let (ingress, forwarding) = Ingress::paced(dialer.clone(), supers.clone(), draining.clone());
     tasks.spawn("forwarding records", infallible(forwarding));
     // Without validators there are no records, and no directory is needed.
     let (is_needed_tx, is_needed) = watch::channel(false);
