@@ -28,8 +28,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const NOISE_BYTES: usize = 1 << 10;
 /// A window shrinks if it is more than this multiple of the best sample.
 const SHRINK_FACTOR: usize = 3;
-/// A sample counts before its end if it has this multiple of the window, so that a fast line need not wait.
-const EARLY_FACTOR: usize = 8;
 
 /// The limit for the bytes that a connection has in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +60,7 @@ impl Window {
 
     /// The larger window for a line that carried these bytes in one sample. The margin of one half absorbs bursts.
     fn grown(self, carried_bytes: usize) -> Option<Self> {
-        let is_proven = carried_bytes >= self.bytes() + self.bytes() / 2;
-        Some(Self::nearest(carried_bytes)).filter(|larger| is_proven && larger.bytes > self.bytes)
+        Some(Self::nearest(carried_bytes)).filter(|larger| larger.bytes >= self.bytes + self.bytes / 2)
     }
 
     /// The smaller window for a busy line whose best sample has these bytes.
@@ -110,7 +107,8 @@ impl Meter {
     fn larger_window(&self, window: Window, now: Instant) -> Option<Window> {
         let carried = self.samples.iter().filter_map(|sample| {
             let bytes = sample.bytes.saturating_sub(sample.buffered_bytes);
-            (sample.end <= now || bytes >= EARLY_FACTOR * window.bytes()).then_some(bytes)
+            // Each step costs a download a new connection, so a running sample counts only if it allows the last step.
+            (sample.end <= now || bytes >= Window::LARGEST.bytes()).then_some(bytes)
         });
         window.grown(carried.max()?)
     }

@@ -58,7 +58,7 @@ async fn connection() -> (TcpStream, TcpStream) {
 #[test]
 fn a_window_grows_to_what_the_line_carried_if_that_is_half_as_much_again() {
     assert_eq!([11, 12, 5_000].map(|carried| kib(window(8).grown(carried * KIB))), [None, Some(12), Some(1_024)]);
-    assert_eq!(Window::LARGEST.grown(usize::MAX), None);
+    assert_eq!(window(700).grown(usize::MAX), None);
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn a_running_sample_counts_only_on_a_fast_line_and_buffered_bytes_never_count() 
     meter.count(now, 70 * KIB, 10 * KIB);
     assert_eq!(meter.larger_window(window(8), now), None);
     assert_eq!(kib(meter.larger_window(window(8), now + SAMPLE_TIME)), Some(60));
-    meter.count(now, 4 * KIB, 0);
-    assert_eq!(kib(meter.larger_window(window(8), now)), Some(64));
+    meter.count(now, 964 * KIB, 0);
+    assert_eq!(meter.larger_window(window(8), now), Some(Window::LARGEST));
 }
 
 #[tokio::test(start_paused = true)]
