@@ -37,7 +37,6 @@ use nodes::Nodes;
 use rounds::Rounds;
 use sheet::Sheet;
 use sorter::Sorted;
-use source::Source;
 use status::Statuses;
 use store::RoundFilter;
 use summary::{Columns, Share, Summary};
@@ -123,8 +122,8 @@ pub fn read(path: &Path, options: &TraceOptions, filter: &RoundFilter) -> Result
         Some(path.with_file_name(name)).filter(|path| path.exists())
     });
     let at_file = |failure: Failure| failure.at(path.display().to_string());
-    let (source, mut clock) = (Source::open(&path)?, Clock::new(options.interval_ms, options.date_order));
-    let content = if source.is_json() {
+    let (source, mut clock) = (source::open(&path)?, Clock::new(options.interval_ms, options.date_order));
+    let content = if source::is_json(&source) {
         json::read(source, &mut clock, options).map_err(at_file)?
     } else {
         table::read(Sheet::open(source, &path)?, &mut clock, options)?

@@ -294,6 +294,12 @@ impl ApiClient {
         Box::pin(self.change(Method::POST, route, body, UPLOAD_TIMEOUT))
     }
 
+    /// Sends bytes to a route.
+    pub(crate) async fn post_bytes(&self, route: &str, bytes: Vec<u8>) -> Result<Value, Failure> {
+        let body = RequestBody::new("application/octet-stream", bytes);
+        Box::pin(self.change(Method::POST, route, body, UPLOAD_TIMEOUT)).await
+    }
+
     /// Sends a POST without a body, and never repeats it.
     pub(crate) async fn post_once(&self, route: &str, time_limit: Duration) -> Result<Value, Failure> {
         Box::pin(self.request_json(Method::POST, route, None, time_limit)).await

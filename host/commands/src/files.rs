@@ -1,9 +1,10 @@
 //! Reads and writes the files that people name on the command line.
 
-use std::io::{self, Write as _};
+use std::fs::File;
+use std::io::{self, Cursor, Read, Write as _};
 use std::path::Path;
 
-use config::input;
+use config::input::{self, TextPieces};
 use net::files::{create_draft, move_new, move_over};
 
 use crate::client::ApiClient;
@@ -13,6 +14,45 @@ use crate::failure::Failure;
 /// error message, such as `the cases`; `hint` says which file is expected.
 pub fn read_text(path: &Path, name: &str, max_bytes: u64, hint: &str) -> Result<String, Failure> {
     input::read_text(path, max_bytes).map_err(|error| read_failure(&error, name, hint).at(path.display().to_string()))
+}
+
+/// A text file of any size as a stream: UTF-8, with `\n` as the only line end.
+#[derive(Debug)]
+pub struct TextStream {
+    pieces: TextPieces<File>,
+    piece: Cursor<String>,
+    /// Whether the last piece ended with `\r`, whose `\n` may begin the next one.
+    is_after_return: bool,
+}
+
+impl TextStream {
+    pub fn open(path: &Path, max_bytes: u64) -> io::Result<Self> {
+        let pieces = TextPieces::new(input::open(path, max_bytes)?);
+        let mut stream = Self { pieces, piece: Cursor::default(), is_after_return: false };
+        stream.advance().map(|_| stream)
+    }
+
+    /// The part of the text that is in memory: its start, until the stream is read.
+    pub fn piece(&self) -> &str {
+        self.piece.get_ref()
+    }
+
+    /// Goes to the next piece; `false` at the end of the text.
+    fn advance(&mut self) -> io::Result<bool> {
+        let Some(text) = self.pieces.next().transpose()? else { return Ok(false) };
+        let rest = text.strip_prefix('\n').filter(|_| self.is_after_return).unwrap_or(&text);
+        self.is_after_return = text.ends_with('\r');
+        let text = if rest.contains('\r') { rest.replace("\r\n", "\n").replace('\r', "\n") } else { rest.into() };
+        self.piece = Cursor::new(text);
+        Ok(true)
+    }
+}
+
+impl Read for TextStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.position() >= self.piece.get_ref().len() as u64 && self.advance()? {}
+        self.piece.read(buffer)
+    }
 }
 
 /// Explains an error of [`input`]. `name` and `hint` are those of [`read_text`].

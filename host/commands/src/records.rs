@@ -1,7 +1,10 @@
 //! Commands for records and statements, and for the validators that sign them.
 
+mod import;
+mod list;
 pub mod record;
 mod resume;
+mod saved;
 pub mod statement;
 pub(crate) mod submission;
 pub mod submit;

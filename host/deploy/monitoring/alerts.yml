@@ -348,6 +348,26 @@ groups:
         annotations:
           summary: "A batch of records does not get enough signatures, although a quorum is connected."
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
+      - alert: PingwardRecordsFewCopies
+        expr: |-
+          max by (cluster) ((pingward_records_scarce and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 10m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Fewer validators than a quorum store some sealed records."
+          description: "`pingward validators list` shows which validators lack records. Remove and stop none until they have copied them."
+      - alert: PingwardRecordsLost
+        expr: |-
+          max by (cluster) ((pingward_records_lost and on (cluster, instance) pingward_leading == 1)) > 0
+        for: 2m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No validator stores some sealed records."
+          description: "Add a validator that has them, or run `pingward record import FILE` on a validator, with a backup or the export of a follower."
       - alert: PingwardStatementRefused
         expr: |-
           max by (cluster) (pingward_statement_problems{kind="refused"}) > 0

@@ -3,15 +3,22 @@
 //! Invariant: a value that this module returns is well-formed and within its limits. The receiver must still verify its
 //! digests and signatures.
 
+mod search;
 mod signing;
 
-use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
-use kernel::records::certificate::{Attestation, Proof};
+use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER, RECORD_RANGES};
+use kernel::records::certificate::{Attestation, Proof, ProofError};
+use kernel::records::copies::Holdings;
 use kernel::records::order::OrderResult;
 use kernel::records::record::{Forward, Record};
-use kernel::records::sealed_batch::{Proofs, SealedBatch};
-use kernel::{Digest, LogIndex, NodeId, Signature};
+use kernel::records::record_set::RecordSet;
+use kernel::records::sealed_batch::{Proofs, SealedBatch, SealedRecord};
+use kernel::records::times::SignedTime;
+use kernel::{Digest, Genesis, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
+pub use search::{
+    RecordQuery, SearchPage, read_search_answer, read_search_request, write_search_answer, write_search_request,
+};
 pub use signing::{
     FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello, read_super_message,
     read_validator_message, write_super_message, write_validator_message,
@@ -94,10 +101,18 @@ pub struct AttestRequest {
     pub signature: Signature,
 }
 
+/// A validator's signature of the attestation in an [`AttestRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Attested {
+    pub signature: Signature,
+    /// `None` from a release that signs no times.
+    pub time: Option<SignedTime>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordWithProof {
     #[n(0)]
-    pub record: Record,
+    pub record: SealedRecord,
     #[n(1)]
     pub proof: Proof,
     /// When it was ordered, ms since 1970.
@@ -106,6 +121,34 @@ pub struct RecordWithProof {
     /// Log index of its seal.
     #[n(3)]
     pub at: LogIndex,
+}
+
+impl RecordWithProof {
+    /// The cluster incarnation that sealed it.
+    pub const fn genesis(&self) -> Genesis {
+        self.proof.certificate.attestation.cluster.genesis
+    }
+
+    /// Checks that the certificate covers the record and its time. It does not verify the signatures.
+    pub fn check(&self) -> Result<(), ProofError> {
+        self.proof.check(self.record.digest())?;
+        self.record.check_body(&self.proof.verdict)?;
+        self.proof.certificate.check_ordered_ms(self.ordered_ms)
+    }
+
+    /// About its size in a message, in bytes.
+    pub fn bytes(&self) -> usize {
+        /// A validator's key, twice, with its signatures of the attestation and of the times.
+        const SIGNER_BYTES: usize = 2 * (32 + 64);
+        let proof =
+            self.proof.certificate.signatures.len() * SIGNER_BYTES + self.proof.path.len() * size_of::<Digest>();
+        proof + self.record.whole().map_or(0, |record| record.payload.len())
+    }
+
+    /// Drops the body if the record is refused.
+    pub fn withhold_if_refused(&mut self) {
+        self.record.withhold_if_refused(&self.proof.verdict);
+    }
 }
 
 /// A part of a stream of sealed batches.
@@ -216,22 +259,77 @@ pub fn read_attest_request(from: &pb::AttestRequest) -> Result<AttestRequest, Ma
 
 /// Writes the answer to a request for a signature: a signature over the same attestation, or the reason why the
 /// validator does not sign.
-pub fn write_attest_answer(from: Result<Signature, String>) -> pb::AttestAnswer {
+pub fn write_attest_answer(from: Result<Attested, String>) -> pb::AttestAnswer {
     use pb::attest_answer::{Not, What};
-    let what = match from {
-        Ok(signature) => What::Signature(signature.0.to_vec()),
-        Err(why) => What::Not(Not { why }),
+    let (what, time) = match from {
+        Ok(Attested { signature, time }) => (What::Signature(signature.0.to_vec()), time.as_ref().map(encode)),
+        Err(why) => (What::Not(Not { why }), None),
     };
-    pb::AttestAnswer { what: Some(what) }
+    pb::AttestAnswer { what: Some(what), time }
 }
 
 /// Reads the answer to a request for a signature.
-pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Signature, String>, Malformed> {
+pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Attested, String>, Malformed> {
     use pb::attest_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
-        What::Signature(bytes) => read_signature(&bytes).map(Ok),
+        What::Signature(bytes) => {
+            let time = from.time.map(|time| decode(&time, "a time that cannot be read")).transpose()?;
+            Ok(Ok(Attested { signature: read_signature(&bytes)?, time }))
+        }
         What::Not(not) => check_error(not.why).map(Err),
     }
+}
+
+/// Keeps the last [`RECORD_RANGES`] ranges. The receiver then takes the set for smaller than it is, which is safe.
+fn limit_ranges(set: &RecordSet) -> RecordSet {
+    set.ranges().rev().take(RECORD_RANGES).collect()
+}
+
+fn check_ranges(set: &RecordSet) -> Result<(), Malformed> {
+    if set.ranges().len() > RECORD_RANGES { Err(Malformed("too many ranges of records")) } else { Ok(()) }
+}
+
+pub fn write_holdings(from: &Holdings) -> Vec<u8> {
+    encode(&Holdings { stored: limit_ranges(&from.stored), deleted: limit_ranges(&from.deleted), as_of: from.as_of })
+}
+
+pub fn read_holdings(bytes: &[u8]) -> Result<Holdings, Malformed> {
+    let holdings: Holdings = decode(bytes, "ranges of records that cannot be read")?;
+    check_ranges(&holdings.stored).and(check_ranges(&holdings.deleted))?;
+    Ok(holdings)
+}
+
+/// The batches that a stream is to have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    /// All batches of the current incarnation after this log index, and each new one.
+    After(LogIndex),
+    /// The batches of these records.
+    Only(RecordSet),
+}
+
+pub fn write_follow_request(cluster: &str, wanted: &Wanted) -> pb::FollowRequest {
+    let (after, wanted) = match wanted {
+        Wanted::After(after) => (after.0, None),
+        Wanted::Only(records) => (0, Some(encode(&limit_ranges(records)))),
+    };
+    pb::FollowRequest { cluster: cluster.into(), after, takes_withheld: true, wanted }
+}
+
+pub fn read_follow_request(from: &pb::FollowRequest) -> Result<Wanted, Malformed> {
+    let Some(wanted) = &from.wanted else { return Ok(Wanted::After(LogIndex(from.after))) };
+    let wanted = decode(wanted, "ranges of records that cannot be read")?;
+    check_ranges(&wanted)?;
+    Ok(Wanted::Only(wanted))
+}
+
+/// Writes the body of a request that imports sealed batches.
+pub fn write_import(batches: &[SealedBatch]) -> Vec<u8> {
+    encode(&batches)
+}
+
+pub fn read_import(bytes: &[u8]) -> Result<Vec<SealedBatch>, Malformed> {
+    decode(bytes, "sealed batches that cannot be read")
 }
 
 /// Writes a part of a stream of sealed batches.
@@ -257,7 +355,7 @@ pub fn read_sealed_part(from: pb::SealedPart) -> Result<SealedPart, Malformed> {
 
 /// Writes a request for one record.
 pub fn write_fetch_request(cluster: &str, digest: Digest, wait_ms: u64) -> pb::FetchRequest {
-    pb::FetchRequest { cluster: cluster.into(), digest: digest.0.to_vec(), wait_ms }
+    pb::FetchRequest { cluster: cluster.into(), digest: digest.0.to_vec(), wait_ms, takes_withheld: true }
 }
 
 /// Reads the digest in a request for one record.

@@ -51,6 +51,7 @@ mod pool;
 mod process;
 mod records;
 mod runtimes;
+mod search;
 mod settle;
 mod soak;
 mod start;
@@ -98,6 +99,8 @@ enum Command {
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
     Records(records::Options),
+    /// Measure searches for records by author, time and body, with the usual number of records and ten times as many.
+    Search(search::Options),
     /// Simulate a month of rounds, and measure the audit of its history.
     Audit(audit::Options),
     /// Simulate a year of rounds, and measure the earnings of 100 nodes by day and month.
@@ -154,6 +157,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
+        Command::Search(options) => search::run(&options)?,
         Command::Audit(options) => audit::run(&options)?,
         Command::Earnings(options) => earnings::run(&options)?,
         Command::Outages(options) => outages::run(&options)?,

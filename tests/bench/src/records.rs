@@ -242,8 +242,8 @@ impl TestCluster {
             config.supers.clone_from(&addresses);
             let node = runtimes.start(config).await?;
             let part = node::records_of(&node.context()).context("the follower does not accept records")?.clone();
-            let mut store = part.store.clone();
-            tokio::time::timeout(TIMEOUT, store.wait_for(Option::is_some))
+            let mut sync = part.sync.clone();
+            tokio::time::timeout(TIMEOUT, sync.wait_for(Option::is_some))
                 .await
                 .context("the follower got no directory in time")??;
             let follower = Arc::new(RecordFollower { author: node.context().node, part, waiting: Mutex::default() });
@@ -353,7 +353,7 @@ impl TestCluster {
             tokio::time::timeout(TIMEOUT, complete)
                 .await
                 .with_context(|| format!("{} lacks records", context.name))??;
-            let store = part.store.borrow().clone().context("the node has not opened its record store")?;
+            let store = part.stores().context("the node has not opened its record store")?;
             let totals = store.totals()?;
             if totals.records != ordered {
                 bail!("{} stores {} records, but {ordered} were ordered", context.name, totals.records);
@@ -394,7 +394,7 @@ impl RecordFollower {
 
     /// Notifies the clients when the follower has stored their records.
     async fn watch(self: Arc<Self>) {
-        let Some(store) = self.part.store.borrow().clone() else { return };
+        let Some(store) = self.part.stores().map(|stores| Arc::clone(stores.current())) else { return };
         let mut reader = self.part.feed.read_after(LogIndex(0), store);
         while let Ok(page) = reader.next().await {
             let mut waiting = self.waiting.lock();

@@ -20,8 +20,8 @@ use crate::figures::{Samples, print_head, print_target};
 use crate::process::SuperProcess;
 
 const STARTS: usize = 7;
-const BATCH_RECORDS: u32 = 256;
-const GENESIS: Genesis = Genesis([1; 16]);
+pub(crate) const BATCH_RECORDS: u32 = 256;
+pub(crate) const GENESIS: Genesis = Genesis([1; 16]);
 
 #[derive(Debug, Args)]
 pub(crate) struct Options {
@@ -117,7 +117,7 @@ fn open_records(file: &Path, bytes: u64) -> Result<Samples> {
     Ok(samples)
 }
 
-fn batch(number: u64) -> SealedBatch {
+pub(crate) fn batch(number: u64) -> SealedBatch {
     let (count, digest) = (BATCH_RECORDS, Digest([2; 32]));
     let first_sequence = (number - 1) * u64::from(count) + 1;
     let record = |sequence: u64| Record::new(NodeId([4; 32]), sequence.to_be_bytes().repeat(32), None);
@@ -135,8 +135,8 @@ fn batch(number: u64) -> SealedBatch {
         log_index: LogIndex(number),
         previous: LogIndex(number - 1),
         ordered_ms: number,
-        certificate: Certificate { attestation, signatures: Vec::new() },
+        certificate: Certificate { attestation, signatures: Vec::new(), times: None },
         verdicts: vec![Verdict::Signed; count as usize],
-        records: (first_sequence..).take(count as usize).map(record).collect(),
+        records: (first_sequence..).take(count as usize).map(record).map(Into::into).collect(),
     }
 }

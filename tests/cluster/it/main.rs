@@ -34,6 +34,7 @@ mod guard;
 mod history_reach;
 mod hook_test;
 mod joining;
+mod kept_records;
 mod languages;
 mod list_sync;
 mod listed;

@@ -190,7 +190,7 @@ fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
     tab.see(".notice", "The proof is valid");
     tab.see("pre", &format!("\\u202e{MARKUP}"));
     let missed = tab.0.evaluate(&format!("({})('{digest}')", include_str!("console/tamper.js"))).unwrap();
-    assert_eq!(missed, json!(["ordered_ms"]), "only the time is outside of the proof");
+    assert_eq!(missed, json!([]));
 
     // The page gets another body from now on, as from a node that lies.
     tab.wait_for(
@@ -216,7 +216,7 @@ fn paths_and_large_numbers_agree_with_the_kernel(tab: &mut Tab, cluster: &Cluste
         root: tree.root(),
     };
     let signatures = vec![(key.id(), key.sign(kernel::base::envelope::ATTESTATION_TYPE, &attestation.payload()))];
-    let certificate = Certificate { attestation, signatures };
+    let certificate = Certificate { attestation, signatures, times: None };
     for index in 0..7 {
         let proof = Proof {
             certificate: certificate.clone(),

@@ -9,6 +9,7 @@ use std::fmt;
 use std::io::{self, BufReader, Read};
 
 use commands::failure::Failure;
+use commands::files::TextStream;
 use config::input::Limited;
 use kernel::base::plain;
 use serde::Deserialize;
@@ -17,7 +18,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 use super::exports::Program;
 use super::nodes::{self, MAX_NODES, Nodes};
 use super::sorter::{Sorted, Sorter};
-use super::source::{self, ROW_BYTES, Source};
+use super::source::{self, ROW_BYTES};
 use super::status::{Statuses, Vocabulary};
 use super::timeline::Mark;
 use super::times::Clock;
@@ -32,7 +33,7 @@ const LABEL_BYTES: usize = 1 << 30;
 type Labels = BTreeMap<String, String>;
 
 /// Reads a trace in JSON.
-pub fn read(source: Source, clock: &mut Clock, options: &TraceOptions) -> Result<Content, Failure> {
+pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Result<Content, Failure> {
     if !options.time_column.is_empty() || options.status_column.is_some() {
         return Err(Failure::usage("--time-column and --status-column are for CSV", "leave them out"));
     }
@@ -132,7 +133,7 @@ fn name(series: &Labels, labels: &[String]) -> String {
 }
 
 /// Lets the parser read from the stream, while [`JsonReader`] restarts its limit after each value.
-struct SharedStream<'a>(&'a RefCell<Limited<Source>>);
+struct SharedStream<'a>(&'a RefCell<Limited<TextStream>>);
 
 impl Read for SharedStream<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
@@ -141,7 +142,7 @@ impl Read for SharedStream<'_> {
 }
 
 struct JsonReader<'a> {
-    stream: &'a RefCell<Limited<Source>>,
+    stream: &'a RefCell<Limited<TextStream>>,
     clock: &'a mut Clock,
     statuses: Statuses,
     program: Program,

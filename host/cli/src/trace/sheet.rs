@@ -5,11 +5,12 @@ use std::io::{BufReader, Cursor, Read as _};
 use std::path::Path;
 
 use commands::failure::Failure;
+use commands::files::TextStream;
 use config::input::{Limited, read_line};
 use csv::{ReaderBuilder, StringRecord};
 
 use super::nodes::MAX_NODES;
-use super::source::{self, ROW_BYTES, Source};
+use super::source::{self, ROW_BYTES};
 use crate::spreadsheet::{SEPARATORS, split};
 
 /// The header must be among this many lines. Titles and comments may precede it.
@@ -20,7 +21,7 @@ const ANNOTATIONS: [&str; 3] = ["#group", "#datatype", "#default"];
 pub struct Sheet {
     location: String,
     first_lines: Vec<String>,
-    rest: BufReader<Source>,
+    rest: BufReader<TextStream>,
 }
 
 /// One of the first lines, split at one of the possible separators.
@@ -49,7 +50,7 @@ impl Row<'_> {
 }
 
 impl Sheet {
-    pub fn open(source: Source, path: &Path) -> Result<Self, Failure> {
+    pub fn open(source: TextStream, path: &Path) -> Result<Self, Failure> {
         let (location, mut rest) = (path.display().to_string(), BufReader::new(source));
         let (mut first_lines, mut bytes) = (Vec::new(), 0);
         while first_lines.len() < HEADER_LINES && bytes < ROW_BYTES {

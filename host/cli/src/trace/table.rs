@@ -11,7 +11,7 @@ use super::layout::{Layout, Shape};
 use super::nodes::{Nodes, ValuePeriods};
 use super::sheet::{Line, Row, Sheet};
 use super::sorter::{Sorted, Sorter};
-use super::source::Source;
+use super::source;
 use super::status::{self, Statuses, Vocabulary};
 use super::timeline::{Mark, Meaning};
 use super::times::Clock;
@@ -199,7 +199,7 @@ fn vocabulary(program: Option<Program>, name: &str) -> Vocabulary {
 
 /// Reads the times at which the network was observed. If the trace counts hours, a column with dates says when they were.
 pub fn read_snapshots(path: &Path, clock: &mut Clock) -> Result<Sorted<u64>, Failure> {
-    let sheet = Sheet::open(Source::open(path)?, path)?;
+    let sheet = Sheet::open(source::open(path)?, path)?;
     let is_counted = clock.unit_ms().is_some();
     let found = sheet.lines().find_map(|line| {
         let header = Header::new(&line.cells);

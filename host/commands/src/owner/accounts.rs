@@ -12,6 +12,7 @@ use crate::client::decode;
 use crate::failure::Failure;
 use crate::options::output::{Format, print_list_notes};
 use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::values::time_text;
 use crate::text::{Columns, field, pairs, print, sentence, time};
 
 /// Show a key's points and its ledger entries
@@ -87,15 +88,6 @@ impl Accounts {
             }
         }
     }
-}
-
-/// Checks the characters of a time, and escapes it for a URL. The node checks the rest.
-fn time_text(text: &str) -> Result<String, String> {
-    let is_time = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-:.+ ".contains(&b));
-    if !is_time {
-        return Err("use a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z".into());
-    }
-    Ok(text.trim().replace('+', "%2B").replace(' ', "T"))
 }
 
 fn account_text(account: &AccountView, entries: &Entries) -> String {

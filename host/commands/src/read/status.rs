@@ -84,6 +84,7 @@ pub fn status_text(status: &view::Status) -> String {
         if let Some(failure) = &records.records_failure {
             rows.push(("not stored", format!("{failure}: free some space on the disk")));
         }
+        rows.extend(records.records_incomplete.as_ref().map(|why| ("incomplete", field(why))));
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));
     }
     pairs(&rows)

@@ -1,26 +1,27 @@
-//! Commands for users' records: submit, get, list and watch them, and retry batches.
+//! Commands for users' records: get and watch them, retry batches, and accept a loss.
 
 use api::envelope::from_base64;
 use api::events::RecordsLaggedEvent;
 use api::kinds::LAGGED;
-use api::request::RetryBody;
-use api::view::{CertificateView, Changed, RecordView, RecordsPage};
+use api::request::{Reason, RetryBody};
+use api::view::{CertificateView, Changed, RecordView, Status};
 use clap::{Args, Subcommand};
 use http::Method;
 use kernel::IdPrefix;
 use kernel::base::plain;
 
+use super::import::Import;
+use super::list::List;
 use super::submit::Submit;
 use crate::block_on;
-use crate::client::decode;
+use crate::client::{ApiClient, decode, printable};
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::options::resolve;
-use crate::options::source::{PageOptions, ReadOptions};
-use crate::options::values::optional_reason;
+use crate::options::values::{optional_reason, reason};
 use crate::read::events::{Event, EventReader};
-use crate::text::{Columns, field, note, pairs, pluralize, print_bytes, time};
+use crate::text::{field, note, pairs, pluralize, print_bytes, time};
 
 /// Submit, get and list records, which the validators sign
 #[derive(Debug, Subcommand)]
@@ -29,7 +30,9 @@ pub enum RecordCommand {
     Get(Get),
     List(List),
     Watch(Watch),
+    Import(Import),
     Retry(Retry),
+    AcceptLoss(AcceptLoss),
 }
 
 impl RecordCommand {
@@ -43,14 +46,21 @@ impl RecordCommand {
             Self::Get(get) => get.run().await,
             Self::List(list) => list.run().await,
             Self::Watch(watch) => watch.run().await,
+            Self::Import(import) => import.run().await,
             Self::Retry(retry) => retry.run().await,
+            Self::AcceptLoss(accept) => accept.run().await,
         }
     }
 }
 
 /// The decoded body of a record; `None` if the answer has none.
-fn body_of(record: &RecordView) -> Option<Vec<u8>> {
+pub(super) fn body_of(record: &RecordView) -> Option<Vec<u8>> {
     record.body.as_deref().and_then(from_base64)
+}
+
+/// Why an answer has no body.
+fn without_body(record: &RecordView) -> &'static str {
+    if record.state == "refused" { "not stored, because the record was refused" } else { "not stored by this node" }
 }
 
 /// Why a record was refused; empty if it was signed.
@@ -85,8 +95,14 @@ impl Get {
         if !self.body {
             return self.source.output.show(&answer, record_text);
         }
-        let body = body_of(&decode(&answer)?)
-            .ok_or_else(|| Failure::new("this node does not have the body", "ask a follower or a validator"))?;
+        let record: RecordView = decode(&answer)?;
+        let body = body_of(&record).ok_or_else(|| {
+            let hint = match record.state.as_str() {
+                "refused" => "only validators have it, for an hour after the refusal",
+                _ => "ask a follower or a validator",
+            };
+            Failure::new(format!("the body is {}", without_body(&record)), hint)
+        })?;
         print_bytes(&body)
     }
 }
@@ -117,67 +133,23 @@ fn record_text(record: &RecordView) -> String {
                 rows.push(("body", format!("{}; show them with --body", pluralize(&body.len(), "byte", "bytes"))))
             }
         },
-        None => rows.push(("body", "not stored by this node".into())),
+        None => rows.push(("body", without_body(record).into())),
     }
     pairs(&rows)
-}
-
-/// List sealed records: the newest ones, or those after a sequence number
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  pingward record list --api http://127.0.0.1:8081
-  pingward record list --after 0 --limit 1000 --output json
-  pingward record list --cluster 3e18a8e9…      sealed before the cluster was restored from a backup")]
-pub struct List {
-    /// Show records from before a restore of the cluster; name the old cluster as `id#genesis`, or the genesis alone
-    #[arg(long, value_name = "GENESIS")]
-    cluster: Option<String>,
-    #[command(flatten)]
-    source: ReadOptions,
-    #[command(flatten)]
-    page: PageOptions,
-}
-
-impl List {
-    async fn run(self) -> Result<(), Failure> {
-        let mut route = self.page.route("/v1/records")?;
-        if let Some(cluster) = &self.cluster {
-            let and = if route.contains('?') { '&' } else { '?' };
-            route = format!("{route}{and}cluster={}", cluster.replace('#', "%23"));
-        }
-        let api = self.source.with_level(self.source.connection.node_api()?);
-        self.source
-            .show_from(&api, &route, |answer: &RecordsPage| {
-                let mut columns = Columns::new(&["sequence", "digest", "author", "state", "bytes", "reason"]);
-                for record in &answer.records {
-                    let digest = field(&record.digest);
-                    let bytes = body_of(record).map(|body| body.len().to_string());
-                    columns.row([
-                        field(&record.sequence),
-                        digest,
-                        crate::text::short(&record.author),
-                        field(&record.state),
-                        bytes.unwrap_or_else(|| crate::text::NONE.into()),
-                        reason_of(record.certificate.as_ref()).to_owned(),
-                    ]);
-                }
-                columns.text("no sealed records")
-            })
-            .await
-    }
 }
 
 /// Show records as they are sealed, until Ctrl-C
 ///
 /// With --output json, each line has a record with its certificate, which `pingward verify` can check, and its `place`
-/// in the order in which records were sealed. To continue later, pass the last `place` to --after.
+/// in the order in which records were sealed. To continue later, pass the last `place` to --after. `pingward record import`
+/// reads such lines.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record watch --api http://127.0.0.1:8081
   pingward record watch --after 0 --once --output json > all.jsonl     all records that this node stores
   pingward record watch --author 8a88e3dd…")]
 pub struct Watch {
-    /// Start after the record with this `place` in --output json; 0 starts with the oldest record that the node stores
+    /// Start after this `place` of --output json, which is not a sequence number; 0 starts with the oldest record that the node stores
     #[arg(long, value_name = "PLACE")]
     after: Option<String>,
     /// Show only records of this author: its key, or at least 8 digits of it
@@ -221,10 +193,19 @@ impl Watch {
             })?;
         }
         if self.once {
+            warn_if_incomplete(&api).await;
             return Ok(());
         }
         Err(Failure::new("the node closed the stream", "the node is stopping: restart it, then continue with --after")
             .at(api.address()))
+    }
+}
+
+/// An export of a node that lacks records must not pass for a complete one.
+async fn warn_if_incomplete(api: &ApiClient) {
+    let kept = api.read::<Status>("/v1/status").await.ok().and_then(|status| status.kept);
+    if let Some(why) = kept.and_then(|kept| kept.records_incomplete) {
+        note(&format!("this output may be incomplete: {}", printable(&why)));
     }
 }
 
@@ -241,7 +222,7 @@ fn record_line(record: &RecordView) -> String {
             Ok(text) if text.len() <= 80 => plain::line(text).into_owned(),
             Ok(_) | Err(_) => pluralize(&body.len(), "byte", "bytes"),
         },
-        None => "not stored by this node".into(),
+        None => without_body(record).into(),
     };
     let (digest, author) = (field(&record.digest), crate::text::short(&record.author));
     let state = field(&record.state);
@@ -278,6 +259,32 @@ impl Retry {
             Some(batch) => format!("retrying batch {batch}\n"),
             None if retried.changed == 0 => "all batches are sealed; nothing to retry\n".into(),
             None => format!("retrying {}\n", pluralize(&retried.changed, "batch", "batches")),
+        })
+    }
+}
+
+/// Give up the sealed records that no validator stores
+///
+/// The alert `records_few_copies` then ends, and nodes stop looking for these records. `pingward validators list` shows
+/// how many they are. They can still be imported if a copy is found later.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward record accept-loss --reason 'all disks failed, and there is no export'")]
+pub struct AcceptLoss {
+    /// Reason for the change log
+    #[arg(long, value_name = "TEXT", value_parser = reason)]
+    reason: String,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+impl AcceptLoss {
+    async fn run(self) -> Result<(), Failure> {
+        let body = Reason { reason: self.reason };
+        let answer = self.connection.operator_api()?.send(Method::POST, "/v1/records/accept-loss", &body).await?;
+        self.connection.output.show(&answer, |accepted: &Changed| match accepted.changed {
+            0 => "no record is lost; nothing to accept\n".into(),
+            count => format!("accepted the loss of {}\n", pluralize(&count, "record", "records")),
         })
     }
 }

@@ -150,7 +150,7 @@ async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, 
     Ok(NodeId::parse(&status.node).ok().map(|node| (node, signing)))
 }
 
-fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
+pub(super) fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
     let read = if file.as_os_str() == "-" {
         input::Limited::new(std::io::stdin(), "the body", RECORD_BODY as u64).into_bytes()
     } else {

@@ -41,6 +41,8 @@ impl Validators {
 }
 
 /// Show the set of validators, its quorum, and the state of records
+///
+/// `stored` is the number of sealed records that a validator has. `missing` counts those that it still has to copy.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward validators list")]
@@ -56,14 +58,20 @@ impl ListValidators {
     }
 }
 
+fn records(count: u64) -> String {
+    pluralize(&count, "record", "records")
+}
+
 fn validators_text(answer: &ValidatorsView) -> String {
-    let mut columns = Columns::new(&["name", "key", "address", "connected"]);
+    let mut columns = Columns::new(&["name", "key", "address", "connected", "stored", "missing"]);
     for validator in api::text::by_name(&answer.validators, |validator| validator.name.as_deref()) {
         columns.row([
             field(&validator.name),
             short(&validator.node),
             field(&validator.address),
             field(&validator.connected),
+            field(&validator.records_stored),
+            field(&validator.records_missing),
         ]);
     }
     let mut rows = vec![
@@ -81,6 +89,14 @@ fn validators_text(answer: &ValidatorsView) -> String {
         ("records refused", field(&answer.refused)),
         ("batches waiting", field(&answer.pending_batches)),
     ];
+    if let Some(copies) = &answer.copies {
+        if copies.scarce > 0 {
+            rows.push(("too few copies", format!("{}; each should have {}", records(copies.scarce), copies.wanted)));
+        }
+        if copies.lost > 0 {
+            rows.push(("no copy", format!("{}; `pingward record import` stores an export", records(copies.lost))));
+        }
+    }
     let stuck = answer.stuck.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     if !stuck.is_empty() {
         rows.push(("batches stuck", stuck));
@@ -149,12 +165,18 @@ impl AddValidator {
 }
 
 /// Remove a validator from the set
+///
+/// The command fails while the validator has the last copy of a sealed record. To replace a validator, add the new one
+/// first, and wait until `pingward validators list` shows that it misses no records.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward validators remove validator-1 --reason 'the machine is sold'")]
 pub struct RemoveValidator {
     /// The validator's key, at least 8 digits of it, or its name
     node: String,
+    /// Remove it even if it has the last copy of sealed records
+    #[arg(long)]
+    force: bool,
     /// Reason for the change log
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
@@ -167,7 +189,8 @@ impl RemoveValidator {
         let api = self.connection.operator_api()?;
         let key = resolve::validator(&api, &self.node).await?;
         let body = Reason { reason: self.reason };
-        let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}"), &body).await?;
+        let force = if self.force { "?force=true" } else { "" };
+        let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}{force}"), &body).await?;
         self.connection.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))
     }
 }

@@ -5,16 +5,18 @@ use std::collections::BTreeSet;
 
 use config::PeerAddress;
 use kernel::base::envelope::{DIRECTORY_TYPE, verify};
+use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
 use kernel::records::validators::least_quorum;
 use kernel::{ClusterId, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::envelope::{Envelope, from_base64};
+use crate::view::RecordRange;
 
 /// A directory is valid for this time after it was signed, ms.
 pub const VALID_MS: u64 = 7 * 24 * 3_600_000;
-/// Maximum size of a directory, bytes. A directory with 8 supers, 64 validators and 256 earlier sets has about 1.2 MB.
+/// Maximum size of a directory, bytes. The limits on keys and on ranges of records keep it below this.
 pub const BYTES: usize = 4 << 20;
 
 /// The signed content. Its type is `application/vnd.pingward.directory+json`.
@@ -65,6 +67,9 @@ pub struct ValidatorSet {
     /// The sets of earlier cluster incarnations, to verify the records that they sealed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierEntry>,
+    /// The records that all these sets have sealed, without those that are given up. Nodes find their gaps with it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sealed: Vec<RecordRange>,
 }
 
 /// The validator sets of an earlier cluster incarnation.
@@ -162,6 +167,7 @@ impl Directory {
                         sets: entries(&incarnation.sets),
                     })
                     .collect(),
+                sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
             },
             ancestors: state.ancestors().iter().map(|genesis| cluster(*genesis)).collect(),
             closed: state.is_closed(),
@@ -219,6 +225,13 @@ impl Directory {
         self.ancestors.iter().any(|ancestor| ancestor == cluster)
     }
 
+    /// Whether `cluster` is the directory's own incarnation or an earlier one. That need not be an ancestor, because
+    /// restoring an older backup abandons the incarnations after it, but not their records.
+    pub fn has_incarnation(&self, cluster: &str) -> bool {
+        let has_sets = self.validators.earlier.iter().any(|entry| entry.cluster == cluster);
+        cluster == self.cluster || self.is_restored_from(cluster) || has_sets
+    }
+
     /// The keys of the supers.
     pub fn super_keys(&self) -> BTreeSet<NodeId> {
         self.supers.iter().filter_map(|entry| NodeId::parse(&entry.node).ok()).collect()
@@ -234,12 +247,26 @@ impl Directory {
         self.validators.set.iter().filter_map(|entry| pinned_address(&entry.node, &entry.address)).collect()
     }
 
-    /// The keys of one version of the validator set, and its smallest possible quorum.
-    pub fn set_of(&self, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
-        self.set_in(&self.cluster, version)
+    /// The earlier incarnations that have had validators, the oldest first.
+    pub fn earlier_incarnations(&self) -> Vec<Genesis> {
+        self.validators.earlier.iter().filter_map(|entry| parse_genesis(&entry.cluster)).collect()
     }
 
-    /// Like [`Self::set_of`], for this cluster or an earlier incarnation.
+    /// What this directory tells a later incarnation about past records.
+    pub fn record_facts(&self) -> RecordFacts {
+        let earlier = self.validators.earlier.iter().map(|entry| (&entry.cluster, &entry.sets));
+        let sets_of = |(cluster, sets): (&String, &Vec<SetEntry>)| {
+            let keys = |set: &SetEntry| set.keys.iter().filter_map(|key| NodeId::parse(key).ok()).collect();
+            let sets = sets.iter().map(|set| (set.version, keys(set))).collect();
+            Some(EarlierSets { genesis: parse_genesis(cluster)?, sets })
+        };
+        let sets = earlier.chain([(&self.cluster, &self.validators.sets)]).filter_map(sets_of).collect();
+        let (supers, sealed) = (self.super_keys(), RecordRange::to_set(&self.validators.sealed));
+        RecordFacts { sets, past: PastRecords { supers, sealed, ..PastRecords::default() } }
+    }
+
+    /// The keys of one version of the validator set of this cluster or an earlier incarnation, and its smallest possible
+    /// quorum.
     pub fn set_in(&self, cluster: &str, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
         let earlier = || self.validators.earlier.iter().find(|entry| entry.cluster == cluster).map(|entry| &entry.sets);
         let sets = if cluster == self.cluster { &self.validators.sets } else { earlier()? };

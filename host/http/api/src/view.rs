@@ -107,7 +107,10 @@ pub use pool::{
 };
 pub use queue::{Outdated, Queue, QueueEntry};
 pub use reach::{HistoryNeed, HistoryReach};
-pub use records::{CertificateView, RecordView, RecordsPage, SignatureView, Submitted};
+pub use records::{
+    CertificateView, ImportedRecords, RecordRange, RecordView, RecordsPage, SignatureView, SignedTimeView, Submitted,
+    header_text, signature_text,
+};
 pub use reliability::{
     ForecastColumns, HorizonView, MedianUptime, NetworkForecast, NodeForecast, Percent, ReliabilityColumns,
     ReliabilityView, UptimeShare, UptimeView,
@@ -126,7 +129,7 @@ pub use status::{
 };
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;
-pub use validators::{UnsealedView, ValidatorView, ValidatorsView};
+pub use validators::{CopiesView, UnsealedView, ValidatorView, ValidatorsView};
 
 /// Converts a view to a JSON value.
 pub fn to_json<T: Serialize>(view: &T) -> Value {

@@ -1,21 +1,25 @@
 //! Reads users' records with their certificates. The role of a node decides where they come from.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
+use std::fmt;
+use std::str::FromStr;
 
+use api::directory::parse_genesis;
+use api::period::Period;
 use api::problem::{Code, Problem};
-use api::view::{RecordView, RecordsPage, SinceView};
+use api::view::{RecordView, RecordsPage};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use kernel::{Digest, IdPrefix};
+use kernel::records::filter::RecordFilter;
+use kernel::{Digest, Genesis, IdPrefix};
 use serde::Deserialize;
 use store::Seek;
 use utoipa::IntoParams;
 
 use crate::input::{QueryParams, ReadLevel};
-use crate::paging::{self, HISTORY_PAGE};
+use crate::paging::{self, Cursor, HISTORY_PAGE};
 use crate::short_ids::single;
 use crate::watch::Source;
 use crate::{Answer, App};
@@ -27,11 +31,60 @@ pub trait RecordReader: Sync {
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView>;
 
-    /// At most `limit` records. `cluster` names an incarnation; without `seek`, this is the newest page.
-    fn page(&self, cluster: Option<String>, seek: Option<Seek<u64>>, limit: usize) -> Answer<'_, RecordsPage>;
+    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage>;
 
     /// Reads the records in the order of their seals, for one stream.
     fn source(&self) -> Box<dyn Source>;
+}
+
+/// A position in a list or stream. Each cluster incarnation counts from the start, so a position in an earlier one has
+/// its genesis and a colon in front.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InIncarnation<T> {
+    /// `None` for the current incarnation, or for the one that the request names.
+    pub earlier: Option<Genesis>,
+    pub position: T,
+}
+
+impl<T> InIncarnation<T> {
+    pub const fn current(position: T) -> Self {
+        Self { earlier: None, position }
+    }
+}
+
+impl<T: fmt::Display> fmt::Display for InIncarnation<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.earlier {
+            Some(genesis) => write!(f, "{genesis}:{}", self.position),
+            None => self.position.fmt(f),
+        }
+    }
+}
+
+impl<T: FromStr + fmt::Display> Cursor for InIncarnation<T> {
+    fn read(text: &str) -> Option<Self> {
+        match text.split_once(':') {
+            Some((genesis, position)) => {
+                Some(Self { earlier: Some(parse_genesis(genesis)?), position: position.parse().ok()? })
+            }
+            None => text.parse().ok().map(Self::current),
+        }
+    }
+
+    fn write(&self) -> String {
+        self.to_string()
+    }
+}
+
+/// What a client asks of the list of records.
+#[derive(Clone, Copy, Debug)]
+pub struct PageRequest {
+    /// Only this incarnation; `None` = all.
+    pub incarnation: Option<Genesis>,
+    pub filter: RecordFilter,
+    /// A sequence number; `None` for the newest page.
+    pub seek: Option<Seek<InIncarnation<u64>>>,
+    pub limit: usize,
 }
 
 /// Returns a record with its certificate.
@@ -58,45 +111,57 @@ pub struct RecordsQuery {
     /// Maximum number of items per page, 1 to 1000.
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
-    /// Continue after this sequence number, the `next` of the previous page; 0 starts with the oldest record.
+    /// Continue after this position, the `next` of the previous page; 0 starts with the oldest record. In the current
+    /// incarnation of the cluster, a position is a sequence number.
     pub after: Option<String>,
-    /// Return the records before this sequence number, the `previous` of the page that follows.
+    /// Return the records before this position, the `previous` of the page that follows.
     pub before: Option<String>,
     /// Has no effect on this route.
     pub read: Option<ReadLevel>,
-    /// Return records of an earlier incarnation of the cluster, from before a restore: `id#genesis`, or only the
-    /// genesis. Each incarnation has its own sequence numbers.
+    /// Only records of one incarnation of the cluster: `id#genesis`, or only the genesis. Each restore begins an
+    /// incarnation, which has its own sequence numbers.
     pub cluster: Option<String>,
+    /// Only records of this author: a public key, 64 hex digits.
+    pub author: Option<String>,
+    /// Only records that were ordered at this time or later: as in RFC 3339, or a day or month in UTC.
+    pub from: Option<String>,
+    /// Only records that were ordered before this time. A day or month is included.
+    pub to: Option<String>,
+    /// Only signed records with this body: `sha256:` and the 64 hex digits of its SHA-256. Supers have no bodies.
+    pub body: Option<String>,
 }
 
-/// Lists the sealed records that this node stores, ordered by sequence number.
+/// Lists sealed records, ordered by cluster incarnation and sequence number.
 ///
-/// Without a position, this is the newest page.
+/// Without a position, this is the newest page. Without `author`, `from`, `to` and `body`, the list has the records that
+/// this node stores. With one of them, a follower or validator asks the validators for the records that it lacks. A
+/// super knows only the records that have not expired.
 #[utoipa::path(get, path = "/v1/records", tag = "records", params(RecordsQuery), responses((status = 200, body = RecordsPage)))]
 pub async fn list(State(app): State<App>, QueryParams(query): QueryParams<RecordsQuery>) -> Result<Response, Problem> {
-    let RecordsQuery { limit, after, before, read: _, cluster } = query;
-    let limit = paging::limit(limit, HISTORY_PAGE)?;
-    let seek = paging::seek::<u64>(after.as_deref(), before.as_deref())?;
-    Ok(Json(app.context.part.records()?.page(cluster, seek, limit).await?).into_response())
+    let RecordsQuery { limit, after, before, read: _, cluster, author, from, to, body } = query;
+    let unreadable = |text: &str| Problem::new(Code::BadQuery, format!("cluster: `{text}` is not `id#genesis`"));
+    let period = Period::parse(from.as_deref(), to.as_deref())?;
+    let filter = RecordFilter {
+        author: parse_parameter("author", author.as_deref())?,
+        body: parse_parameter("body", body.as_deref())?,
+        from_ms: from.map(|_| period.from_ms),
+        to_ms: to.map(|_| period.to_ms),
+    };
+    let request = PageRequest {
+        incarnation: cluster.map(|text| parse_genesis(&text).ok_or_else(|| unreadable(&text))).transpose()?,
+        filter,
+        limit: paging::limit(limit, HISTORY_PAGE)?,
+        seek: paging::seek(after.as_deref(), before.as_deref())?,
+    };
+    Ok(Json(app.context.part.records()?.page(request).await?).into_response())
 }
 
-/// Adds the neighbouring pages. `stored` has the first and the last sequence number, `oldest_ms` the time of the
-/// first record.
-pub fn records_page(
-    records: Vec<RecordView>,
-    stored: &RangeInclusive<u64>,
-    seek: Seek<u64>,
-    oldest_ms: Option<u64>,
-) -> RecordsPage {
-    let (first, last) = (records.first(), records.last());
-    let (first, last) = (first.map(|record| record.sequence), last.map(|record| record.sequence));
-    RecordsPage {
-        next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
-        previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
-        since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
-        ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
-        records,
-    }
+/// Parses an optional key or digest of a query.
+pub(crate) fn parse_parameter<T: FromStr<Err: fmt::Display>>(
+    name: &str,
+    text: Option<&str>,
+) -> Result<Option<T>, Problem> {
+    text.map(str::parse).transpose().map_err(|error| Problem::new(Code::BadQuery, format!("{name}: {error}")))
 }
 
 /// Reads the digest of a record, or completes it. Supers know the records that have not expired, and other nodes those

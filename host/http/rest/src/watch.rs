@@ -3,9 +3,7 @@
 //! Batches are not sealed in the order of their numbers. So the stream follows the order of the seals. The id of each
 //! event is a position in this order, and a client that reconnects continues from it, not from a sequence number.
 
-use std::fmt;
 use std::pin::Pin;
-use std::str::FromStr;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -18,7 +16,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::response::sse::Event as Line;
-use kernel::{LogIndex, NodeId};
+use kernel::NodeId;
 use net::listen::http::ConnectionCloser;
 use serde::Deserialize;
 use tokio::sync::mpsc;
@@ -27,12 +25,15 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use utoipa::IntoParams;
 
+pub use self::position::{RecordPosition, end_of_batch};
 pub use self::source::{BATCHES_PER_PAGE, Page, Source, is_gap};
 use super::event_stream::{self, POSITION_INTERVAL};
 use super::input::QueryParams;
 use crate::App;
+use crate::records::parse_parameter;
 
 pub mod grpc;
+mod position;
 mod source;
 
 /// Path of the route. The `layers` module leaves it out of the metric of response times.
@@ -46,8 +47,8 @@ const BUFFERED_RECORDS: usize = 16;
 #[into_params(parameter_in = Query)]
 pub struct WatchQuery {
     /// Continue after the event with this id. The header `Last-Event-ID`, which browsers send when they reconnect, does
-    /// the same and takes precedence. `0` starts with the oldest stored record. Without an id, the stream starts with
-    /// new records.
+    /// the same and takes precedence. `0` starts with the oldest stored record, also one from before a restore.
+    /// Without an id, the stream starts with new records.
     pub after: Option<String>,
     /// Send only records of this author: a public key, 64 hex digits.
     pub author: Option<String>,
@@ -90,11 +91,10 @@ struct WatchParams {
 
 impl WatchParams {
     fn parse(after: Option<&str>, author: Option<&str>, follow: bool) -> Result<Self, Problem> {
-        let wrong = |field: &str, why: String| Problem::new(Code::BadQuery, format!("{field}: {why}"));
-        let not_an_id = |text: &str| wrong("after", format!("`{text}` is not the id of a record's event"));
+        let not_an_id =
+            |text| Problem::new(Code::BadQuery, format!("after: `{text}` is not the id of a record's event"));
         let after = after.map(|text| text.parse::<RecordPosition>().map_err(|()| not_an_id(text))).transpose()?;
-        let author = author.map(|text| text.parse::<NodeId>().map_err(|error| wrong("author", error.to_string())));
-        Ok(Self { after, author: author.transpose()?, follow })
+        Ok(Self { after, author: parse_parameter("author", author)?, follow })
     }
 }
 
@@ -179,7 +179,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
     };
     let WatchParams { after, author, follow } = params;
     let end = source.end();
-    let ends_at = end.filter(|end| after.is_some_and(|after| after > *end));
+    let ends_at = end.filter(|end| after.is_some_and(|after| after.is_after(*end)));
     let (sender, items) = mpsc::channel(BUFFERED_RECORDS);
     let closed = CancellationToken::new();
     let stream = Stream { ends_at, items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
@@ -202,37 +202,6 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams, disconnect: Discon
         }
     });
     Ok(stream)
-}
-
-/// The position of a record in the order of the seals.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordPosition {
-    /// Log index at which its batch was sealed.
-    pub sealed_at: LogIndex,
-    /// Position in the batch, from 0.
-    pub index: u32,
-}
-
-/// The position after all records of the batch that was sealed at this log index.
-pub const fn end_of_batch(at: LogIndex) -> RecordPosition {
-    RecordPosition { sealed_at: at, index: u32::MAX }
-}
-
-impl fmt::Display for RecordPosition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.sealed_at, self.index)
-    }
-}
-
-impl FromStr for RecordPosition {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Self, ()> {
-        // A log index alone is the position after its whole batch: see `end_of_batch`.
-        let (at, index) = text.split_once('-').unwrap_or((text, "4294967295"));
-        let index = index.parse().map_err(|_| ())?;
-        at.parse().map(|at| Self { sealed_at: LogIndex(at), index }).map_err(|_| ())
-    }
 }
 
 /// Why a stream ended early.
@@ -321,7 +290,7 @@ impl<T: StreamItem> StreamWriter<T> {
                 end
             }
         };
-        if after.is_some_and(|after| after > end) {
+        if after.is_some_and(|after| after.is_after(end)) {
             self.send_if_some(T::beyond_end(end)).await?;
         }
         Ok(Some(after.unwrap_or(end)))
@@ -334,7 +303,7 @@ impl<T: StreamItem> StreamWriter<T> {
         let mut reported_gap = None;
         let mut position_due = Instant::now() + POSITION_INTERVAL;
         loop {
-            if sent < position && position_due <= Instant::now() {
+            if sent != position && position_due <= Instant::now() {
                 self.send_if_some(T::position(position)).await?;
                 (sent, position_due) = (position, Instant::now() + POSITION_INTERVAL);
             }
@@ -365,7 +334,7 @@ impl<T: StreamItem> StreamWriter<T> {
             let more = tokio::select! {
                 () = self.sender.closed() => return Ok(()),
                 more = self.source.wait_for_more(position) => more,
-                () = sleep_until(position_due), if sent < position => true,
+                () = sleep_until(position_due), if sent != position => true,
             };
             if !more {
                 return Ok(());
@@ -379,6 +348,7 @@ mod tests {
 
     use axum::body::to_bytes;
     use futures_util::future::BoxFuture;
+    use kernel::LogIndex;
     use tokio::sync::watch;
 
     use super::*;
@@ -492,15 +462,5 @@ mod tests {
         let (drained, mut items) = writer(2);
         let (result, line) = tokio::join!(drained.run(None, end, false), items.recv());
         assert_eq!((result, line.is_some()), (Ok(()), true));
-    }
-
-    #[test]
-    fn a_position_parses_as_formatted_and_a_bare_number_means_a_whole_batch() {
-        let position = RecordPosition { sealed_at: LogIndex(7), index: 3 };
-        assert_eq!((position.to_string().as_str(), "7-3".parse()), ("7-3", Ok(position)));
-        assert_eq!("7".parse(), Ok(end_of_batch(LogIndex(7))));
-        for wrong in ["", "-", "x", "7-", "7-x", "-3", "7-4294967296"] {
-            assert_eq!(wrong.parse::<RecordPosition>(), Err(()), "{wrong}");
-        }
     }
 }

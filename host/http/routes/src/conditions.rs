@@ -53,6 +53,13 @@ where
 pub struct IfMatch(Vec<String>);
 
 impl IfMatch {
+    /// Makes the change depend on this tag, unless the client has named its own.
+    pub fn set_if_empty(&mut self, tag: Digest) {
+        if self.0.is_empty() {
+            self.0.push(tag.to_string());
+        }
+    }
+
     /// The tag that must be current when an operation on the replicated state is applied.
     ///
     /// # Errors

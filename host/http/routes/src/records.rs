@@ -6,17 +6,17 @@ pub mod validators;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::directory::parse_genesis;
 use api::problem::{Code, Problem};
-use api::view::{CertificateView, RecordView, RecordsPage};
+use api::view::{CertificateView, RecordView, RecordsPage, SinceView, header_text, signature_text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
+use kernel::records::filter::RecordFilter;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::{ClusterId, Digest, IdPrefix, LogIndex};
 use rest::Answer;
 use rest::capacity::blocking;
-use rest::records::{RecordReader, records_page};
+use rest::records::{PageRequest, RecordReader};
 use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
 use store::{Direction, Seek};
 use supernode::group::Group;
@@ -50,18 +50,22 @@ impl RecordReader for SuperApi {
         })
     }
 
-    fn page(&self, cluster: Option<String>, seek: Option<Seek<u64>>, limit: usize) -> Answer<'_, RecordsPage> {
+    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage> {
         let group = self.part.group.clone();
         Box::pin(async move {
             let ours = group.read(|state| state.meta.cluster.genesis);
-            if cluster.is_some_and(|cluster| parse_genesis(&cluster) != Some(ours)) {
-                return Err(Problem::new(
-                    Code::BadQuery,
-                    "cluster: a super has only records of the current incarnation",
-                )
-                .hint("ask a follower or validator that belonged to the earlier incarnation"));
+            let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
+            let refused = |why: &str| {
+                let hint = "ask a follower or a validator, with --api and its address";
+                Err(Problem::new(Code::BadQuery, why).hint(hint))
+            };
+            if named.into_iter().flatten().any(|genesis| genesis != ours) {
+                return refused("cluster: a super has only records of the current incarnation");
             }
-            blocking(move || super_page(&group, seek, limit)).await
+            if request.filter.body.is_some() {
+                return refused("body: a super does not have the bodies of sealed records");
+            }
+            blocking(move || super_page(&group, request)).await
         })
     }
 
@@ -90,7 +94,11 @@ impl Source for StateSource {
 
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
         let group = self.0.clone();
-        blocking(move || page_of_super(&group, after))
+        blocking(move || match after.earlier {
+            None => page_of_super(&group, after),
+            // A super has no records of an earlier incarnation.
+            Some(_) => Some(Page { has_gap: true, records: Vec::new(), last: end_of_batch(LogIndex(0)) }),
+        })
     }
 
     fn wait_for_more(&mut self, after: RecordPosition) -> BoxFuture<'_, bool> {
@@ -134,9 +142,9 @@ impl BatchSnapshot {
                 batch: proof.is_none().then_some(self.batch.number),
                 unsealed_reason: None,
                 ordered_ms: self.batch.ordered_ms,
-                header: record.and_then(|r| r.header()).map(|line| String::from_utf8_lossy(line).into_owned()),
+                header: record.and_then(header_text),
                 body: record.map(|record| STANDARD.encode(record.body())),
-                signature: record.and_then(|record| record.signature).map(|signature| STANDARD.encode(signature.0)),
+                signature: record.and_then(signature_text),
                 certificate: proof.as_ref().map(CertificateView::of),
             };
             (at, view)
@@ -145,12 +153,13 @@ impl BatchSnapshot {
 }
 
 /// A page of the records that a super still has in its state.
-fn super_page(group: &Group, seek: Option<Seek<u64>>, limit: usize) -> RecordsPage {
-    let (stored, seek, oldest_ms, batches) = group.read(|state| {
+fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
+    let PageRequest { incarnation, filter, seek, limit } = request;
+    let (stored, seek, oldest_ms, has_earlier, batches) = group.read(|state| {
         let with_records = || state.batches.values().filter(|batch| !batch.records.is_empty());
         let (oldest, last) = (with_records().next(), state.meta.records.sequence);
-        let stored = oldest.map_or(last, |oldest| oldest.first_sequence)..=last;
-        let seek = seek.unwrap_or(Seek::Before(last.saturating_add(1)));
+        let stored = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence)..=last;
+        let seek = seek.map_or(Seek::Before(last.saturating_add(1)), |seek| seek.map(|cursor| cursor.position));
         let in_reading_order: Box<dyn Iterator<Item = &Arc<Batch>>> = match seek {
             Seek::After(after) => {
                 let follows = |batch: &&Arc<Batch>| batch.sequence(batch.count) > after.saturating_add(1);
@@ -161,9 +170,11 @@ fn super_page(group: &Group, seek: Option<Seek<u64>>, limit: usize) -> RecordsPa
         };
         let (mut batches, mut count) = (Vec::new(), 0);
         for batch in in_reading_order {
-            // The position may be within a batch.
-            count += batch.records.iter().zip(0..).filter(|(_, at)| is_on_side(batch.sequence(*at), seek)).count();
-            batches.push(BatchSnapshot::of(state, batch));
+            let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, &filter)).count();
+            if wanted > 0 {
+                batches.push(BatchSnapshot::of(state, batch));
+            }
+            count += wanted;
             if count >= limit {
                 break;
             }
@@ -171,20 +182,32 @@ fn super_page(group: &Group, seek: Option<Seek<u64>>, limit: usize) -> RecordsPa
         if seek.direction() == Direction::Backward {
             batches.reverse();
         }
-        (stored, seek, oldest.map(|batch| batch.ordered_ms), batches)
+        let has_earlier = incarnation.is_none() && state.validators.earlier.is_some();
+        (stored, seek, oldest.map(|batch| batch.ordered_ms), has_earlier, batches)
     });
-    let views = batches.iter().flat_map(BatchSnapshot::views).map(|(_, view)| view);
-    let views: Vec<RecordView> = views.filter(|view| is_on_side(view.sequence, seek)).collect();
-    let records = seek.direction().take(views.into_iter(), limit);
-    records_page(records, &stored, seek, oldest_ms)
+    let views = batches.iter().flat_map(|snapshot| {
+        snapshot.views().filter(|(at, _)| is_wanted(&snapshot.batch, *at, seek, &filter)).map(|(_, view)| view)
+    });
+    let records: Vec<RecordView> = seek.direction().take(views.collect::<Vec<_>>().into_iter(), limit);
+    let (first, last) = (records.first().map(|record| record.sequence), records.last().map(|record| record.sequence));
+    RecordsPage {
+        next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
+        previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
+        since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
+        ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
+        complete: Some(*stored.start() == 1 && !has_earlier),
+        records,
+    }
 }
 
-/// Whether a record belongs to the page at this position, or to those that follow in its direction.
-const fn is_on_side(sequence: u64, seek: Seek<u64>) -> bool {
-    match seek {
-        Seek::After(after) => sequence > after,
-        Seek::Before(before) => sequence < before,
-    }
+/// Whether a record of a batch belongs to the page at this position, or to those that follow in its direction.
+fn is_wanted(batch: &Batch, at: u32, seek: Seek<u64>, filter: &RecordFilter) -> bool {
+    let is_on_side = match seek {
+        Seek::After(after) => batch.sequence(at) > after,
+        Seek::Before(before) => batch.sequence(at) < before,
+    };
+    is_on_side
+        && batch.records.get(at as usize).is_some_and(|entry| filter.matches_entry(entry.author, batch.ordered_ms))
 }
 
 fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
@@ -194,7 +217,7 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
             .record_index
             .seals
             .range(after.sealed_at..)
-            .filter(|(at, _)| end_of_batch(**at) > after)
+            .filter(|(at, _)| end_of_batch(**at).is_after(after))
             .take(BATCHES_PER_PAGE);
         // Expired records are dropped before their batch.
         let is_expired = |batch: &Batch| batch.records.is_empty() && after.sealed_at > LogIndex(0);
@@ -211,8 +234,8 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
     let last = last?;
     let mut records = Vec::new();
     for (at, batch) in &batches {
-        let views = batch.views().map(|(index, view)| (RecordPosition { sealed_at: *at, index }, view));
-        records.extend(views.filter(|(position, _)| *position > after));
+        let views = batch.views().map(|(index, view)| (RecordPosition { index, ..end_of_batch(*at) }, view));
+        records.extend(views.filter(|(position, _)| position.is_after(after)));
     }
     Some(Page { has_gap, records, last })
 }

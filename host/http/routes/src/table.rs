@@ -86,6 +86,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Public: owners::replace_key),
     route!(Public: owners::set_payout_address),
     route!(Admin: records::validators::retry),
+    route!(Admin: records::validators::accept_loss),
     route!(Read: records::validators::validators),
     route!(Admin: records::validators::add),
     route!(Admin: records::validators::remove),

@@ -43,6 +43,8 @@ pub const RECORD_TYPE: &str = "application/vnd.pingward.record";
 pub const FORWARD_TYPE: &str = "application/vnd.pingward.forward+cbor";
 /// A validator's attestation of a batch of records.
 pub const ATTESTATION_TYPE: &str = "application/vnd.pingward.attestation+cbor";
+/// A validator's times for a batch of records.
+pub const TIME_TYPE: &str = "application/vnd.pingward.time+cbor";
 /// A validator's statement of all balances and standings.
 pub const STATEMENT_TYPE: &str = "application/vnd.pingward.statement+cbor";
 /// The supers and validators of a cluster.

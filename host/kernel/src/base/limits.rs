@@ -232,8 +232,14 @@ pub const FORWARD_RECORDS: usize = 512;
 pub const VALIDATORS: usize = 64;
 /// Most batches that validators work on at a time: the maximum of `records.handed_out`.
 pub const OPEN_BATCHES: usize = 64;
-/// Latest versions of the validator set that are stored, so that earlier signatures can be verified.
+/// Most keys in all versions of the validator set together, which a directory must hold. No set is ever dropped, so no
+/// validator can be added beyond this. Replacing one of seven validators takes 15 keys.
+pub const VALIDATOR_KEYS: usize = 25_000;
+/// Latest versions of the validator set that were stored before [`Rule::KeptRecords`](crate::Rule::KeptRecords).
 pub const VALIDATOR_SETS: usize = 256;
+/// Most ranges in a report of the records that a node has, and in the state's list of past records. A store without
+/// gaps needs one for each incarnation.
+pub const RECORD_RANGES: usize = 8_192;
 /// Keys of former validators that are stored. A validator that returns may already have signed batches that are still
 /// open. If it has lost its signatures, it must not sign these batches again.
 pub const FORMER_VALIDATORS: usize = 1_024;

@@ -16,6 +16,7 @@ use crate::points::statement::SealStatement;
 use crate::policies::approval::Approval;
 use crate::records::attempts::RenewAttempt;
 use crate::records::order::Order;
+use crate::records::past::RecordFacts;
 use crate::records::seal::Seal;
 use crate::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
 use crate::supers::backup::RecordBackup;
@@ -159,6 +160,9 @@ pub enum Command {
     /// An operator has stored a backup.
     #[n(100)]
     RecordBackup(#[n(0)] RecordBackup),
+    /// The validators know of past records that the state lacks.
+    #[n(101)]
+    AddRecordFacts(#[n(0)] Box<RecordFacts>),
 }
 
 impl_codec!(Command);

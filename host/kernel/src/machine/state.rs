@@ -156,6 +156,7 @@ impl State {
             Command::Transfer(transfer) => self.transfer(transfer, fx),
             Command::Evidence(evidence) => self.apply_evidence(evidence, fx),
             Command::ValidatorConnected(connected) => self.mark_connected(*connected, fx),
+            Command::AddRecordFacts(facts) => self.add_record_facts(facts, fx),
             Command::RenewAttempt(renewal) => self.renew_attempt(*renewal, fx),
             Command::PolicyReadiness(readiness) => self.store_readiness(readiness, fx),
             Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),

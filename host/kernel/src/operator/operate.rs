@@ -106,6 +106,7 @@ impl State {
             Operation::RevokePermit(digest) => self.revoke_permit(*digest, decision, fx),
             Operation::UsePermit { digest, applicant } => self.use_permit(*digest, applicant, decision, fx),
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
+            Operation::AcceptLoss(lost) => self.accept_loss(lost, decision, fx),
             Operation::RetryBatches => self.retry_batches(decision, fx),
         }?;
         self.end_file_edits(operate);

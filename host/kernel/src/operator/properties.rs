@@ -183,6 +183,7 @@ impl Operation {
             }
             Self::RetryBatch(_) => (Admin, None, Assumed(Rule::Original), Allowed, Undone, Nobody),
             Self::RetryBatches => (Admin, None, Enforced(Rule::RetryAllBatches), Allowed, Undone, Nobody),
+            Self::AcceptLoss(_) => (Admin, None, Enforced(Rule::KeptRecords), Allowed, Kept, Nobody),
             Self::StoreGroupChange { .. } => (Admin, None, Assumed(Rule::IdempotencyKeys), Allowed, Undone, Nobody),
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
                 (Admin, None, Assumed(Rule::Permits), Allowed, Undone, AdmitsSuper)

@@ -90,7 +90,7 @@ impl State {
         self.pending_batches().take(usize::try_from(self.meta.settings.handed_out).unwrap_or(1))
     }
 
-    fn pending_batches(&self) -> impl Iterator<Item = &Batch> {
+    pub(super) fn pending_batches(&self) -> impl Iterator<Item = &Batch> {
         self.record_index.pending.iter().filter_map(|number| self.batches.get(number)).map(|batch| &**batch)
     }
 

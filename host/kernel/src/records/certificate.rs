@@ -7,6 +7,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use super::times::SignedTimes;
 use super::tree;
 use super::witness::VerifiedSignatures;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
@@ -119,6 +120,9 @@ pub struct Certificate {
     /// Signers and signatures, in ascending order of key.
     #[n(1)]
     pub signatures: Vec<(NodeId, Signature)>,
+    /// `None` unless the supers and a quorum of the validators had [`Rule::SignedTimes`](crate::Rule::SignedTimes).
+    #[n(2)]
+    pub times: Option<SignedTimes>,
 }
 
 /// Why a certificate or proof is invalid.
@@ -141,6 +145,12 @@ pub enum ProofError {
     Path,
     /// The record's index, or the number of records or verdicts, does not match [`Attestation::count`].
     Index,
+    /// A validator's signature of the times does not verify.
+    Time(NodeId),
+    /// The time of the order is not the one that the validators signed.
+    OrderedTime,
+    /// A signed record has no body.
+    MissingBody,
 }
 
 impl fmt::Display for ProofError {
@@ -154,6 +164,9 @@ impl fmt::Display for ProofError {
             Self::DuplicateSigner(node) => write!(f, "{node} signed twice"),
             Self::Path => f.write_str("the computed root is not the root that was signed"),
             Self::Index => f.write_str("the record's index or the number of records does not match the batch"),
+            Self::Time(node) => write!(f, "the times are not those that {node} signed"),
+            Self::OrderedTime => f.write_str("the time of the order is not the time that was signed"),
+            Self::MissingBody => f.write_str("a signed record has no body"),
         }
     }
 }
@@ -161,9 +174,9 @@ impl fmt::Display for ProofError {
 impl core::error::Error for ProofError {}
 
 impl Certificate {
-    /// Checks that at least `quorum` distinct validators of the set signed the attestation. An invalid signature, or
-    /// one of a key outside the set, is an error even if there are enough others. So a single changed byte invalidates
-    /// the certificate.
+    /// Checks that at least `quorum` distinct validators of the set signed the attestation, and the times if there are
+    /// any. An invalid signature, or one of a key outside the set, is an error even if there are enough others. So a
+    /// single changed byte invalidates the certificate.
     pub fn check(&self, set: &BTreeSet<NodeId>, quorum: usize) -> Result<(), ProofError> {
         self.check_with(set, quorum, &VerifiedSignatures::default())
     }
@@ -178,7 +191,16 @@ impl Certificate {
         let payload = self.attestation.payload();
         check_quorum(&self.signatures, set, quorum, |node, signature| {
             verified.contains(node, &self.attestation, signature) || verify(node, ATTESTATION_TYPE, &payload, signature)
-        })
+        })?;
+        self.times.as_ref().map_or(Ok(()), |times| times.check(&self.attestation, set, quorum))
+    }
+
+    /// Checks that a time of the order, which is stored beside the certificate, does not contradict the signed one.
+    pub fn check_ordered_ms(&self, ordered_ms: u64) -> Result<(), ProofError> {
+        match &self.times {
+            Some(times) if times.ordered_ms != ordered_ms => Err(ProofError::OrderedTime),
+            Some(_) | None => Ok(()),
+        }
     }
 
     pub fn signers(&self) -> BTreeSet<NodeId> {

@@ -5,7 +5,9 @@
 //! ([`review`]), which determines its root ([`tree`]), and sign the root ([`certificate`]). A quorum of signatures
 //! seals the batch ([`seal`]). The set of signers is in [`validators`], [`collector`] selects the collector of the
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
-//! A batch that gets no quorum can have further [`attempts`].
+//! A batch that gets no quorum can have further [`attempts`]. Signers also sign their [`times`].
+//!
+//! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores.
 //!
 //! Invariant: the number and the records of a batch never change, so all honest validators compute the same root for an
 //! attempt, whichever super leads. A record is final only when a quorum of distinct validators has signed its batch.
@@ -15,12 +17,17 @@ pub mod author_facts;
 mod authors;
 pub mod certificate;
 pub mod collector;
+pub mod copies;
+pub mod filter;
 pub mod order;
 pub mod owner_index;
+pub mod past;
 pub mod record;
+pub mod record_set;
 pub mod review;
 pub mod seal;
 pub mod sealed_batch;
+pub mod times;
 pub mod tree;
 pub mod usage;
 pub mod validators;

@@ -6,6 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
 
@@ -486,5 +487,10 @@ impl Batch {
     /// Sequence number of the record at an index.
     pub const fn sequence(&self, at: u32) -> u64 {
         self.first_sequence.saturating_add(at as u64)
+    }
+
+    /// The sequence numbers of its records.
+    pub const fn sequences(&self) -> RangeInclusive<u64> {
+        self.first_sequence..=self.sequence(self.count).saturating_sub(1)
     }
 }

@@ -11,9 +11,12 @@ use super::certificate::{Attestation, Certificate, Verdict, leaves};
 use super::order::Batch;
 use super::review::{POLICY_FAULT, POLICY_FAULT_REASON, verdicts};
 use super::sealed_batch::Proofs;
+use super::times::SignedTimes;
 use super::tree;
 use crate::policies::decide::Slot;
-use crate::{ClusterEvent, ClusterId, Digest, Effects, LogIndex, NodeId, Rejection, Reply, RowWrite, Signature, State};
+use crate::{
+    ClusterEvent, ClusterId, Digest, Effects, LogIndex, NodeId, Rejection, Reply, RowWrite, Rule, Signature, State,
+};
 
 /// Seals a batch: [`Command::Seal`](crate::Command::Seal).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -32,6 +35,9 @@ pub struct Seal {
     /// Signatures over the attestation that results from these codes.
     #[n(4)]
     pub signatures: Vec<(NodeId, Signature)>,
+    /// Ignored before [`Rule::SignedTimes`], as earlier releases do.
+    #[n(5)]
+    pub times: Option<SignedTimes>,
 }
 
 /// The stored seal of a batch.
@@ -59,6 +65,8 @@ pub struct StoredSeal {
     /// Signatures of a quorum, in ascending order of key.
     #[n(6)]
     pub signatures: Vec<(NodeId, Signature)>,
+    #[n(7)]
+    pub times: Option<SignedTimes>,
 }
 
 impl StoredSeal {
@@ -91,7 +99,7 @@ impl Batch {
     pub fn certificate(&self, cluster: &ClusterId) -> Option<Certificate> {
         let sealed = self.sealed.as_ref()?;
         let attestation = self.attestation(cluster, sealed.set_version, sealed.root);
-        Some(Certificate { attestation, signatures: sealed.signatures.clone() })
+        Some(Certificate { attestation, signatures: sealed.signatures.clone(), times: sealed.times.clone() })
     }
 
     /// The proofs of its records; `None` while it is not sealed, and after its digests have been dropped.
@@ -133,8 +141,12 @@ impl State {
         let root = attestation.root;
         let mut signatures = seal.signatures.clone();
         signatures.sort_unstable_by_key(|(node, _)| *node);
-        let certificate = Certificate { attestation, signatures };
-        certificate.check(&self.validators.keys(), self.quorum()).map_err(|why| unsigned(&why.to_string()))?;
+        let times = seal.times.clone().filter(|_| self.has(Rule::SignedTimes));
+        let certificate = Certificate { attestation, signatures, times };
+        certificate
+            .check_ordered_ms(batch.ordered_ms)
+            .and_then(|()| certificate.check(&self.validators.keys(), self.quorum()))
+            .map_err(|why| unsigned(&why.to_string()))?;
 
         let number = seal.batch;
         let described = self.policies.get(&batch.policy).map_or(&[][..], |row| &row.description.reasons);
@@ -151,6 +163,7 @@ impl State {
             codes: seal.codes.clone(),
             reasons,
             signatures: certificate.signatures,
+            times: certificate.times,
         };
         let refused = sealed.codes.iter().filter(|code| **code != 0).count() as u64;
         let Some(batch) = self.batches.get_mut(&number) else { return Err(Rejection::UnknownBatch) };

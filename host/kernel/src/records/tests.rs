@@ -2,8 +2,11 @@
 
 mod attempts;
 mod author_facts;
+mod copies;
 mod order;
+mod past;
 mod seal;
+mod times;
 mod validators;
 
 use alloc::collections::BTreeSet;
@@ -114,6 +117,7 @@ fn create_seal(world: &World, batch: u64, codes: &[u16], signers: &[u8]) -> Seal
         set_version: world.state.validators.version,
         codes: codes.to_vec(),
         signatures: signers.iter().map(signed).collect(),
+        times: None,
     }
 }
 

@@ -10,13 +10,14 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::certificate::Attestation;
+use super::past::{EarlierSets, PastRecords};
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Genesis, NodeId, PolicyEventKind, Rejection, Reply,
-    RowWrite, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, PolicyEventKind, Rejection,
+    Reply, RowWrite, Rule, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -34,6 +35,13 @@ pub struct Validator {
     /// of signatures, it has lost the old table. It then abstains from the existing [`attempts`](super::attempts).
     #[n(3)]
     pub has_connected: bool,
+}
+
+impl Validator {
+    /// Its name, or its key if it has none.
+    pub fn display_name(&self) -> String {
+        if self.name.is_empty() { self.node.to_string() } else { self.name.clone() }
+    }
 }
 
 /// The set of validators.
@@ -55,17 +63,8 @@ pub struct Validators {
     /// verified.
     #[n(4)]
     pub earlier: Option<Vec<EarlierSets>>,
-}
-
-/// The sets of validators of an earlier incarnation of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct EarlierSets {
-    /// Genesis of that incarnation.
-    #[n(0)]
-    pub genesis: Genesis,
-    /// The keys of each set, by version, the newest last.
-    #[n(1)]
-    pub sets: Vec<(u64, Vec<NodeId>)>,
+    #[n(5)]
+    pub past: Option<PastRecords>,
 }
 
 impl Validators {
@@ -79,27 +78,14 @@ impl Validators {
         set.map(|(_, keys)| keys.iter().copied().collect())
     }
 
-    /// The earlier sets that a restored cluster stores: these sets, which belong to the incarnation with this genesis,
-    /// and those of the incarnations before it. At most [`VALIDATOR_SETS`], the newest ones.
-    pub(crate) fn earlier_sets(&self, genesis: Genesis) -> Option<Vec<EarlierSets>> {
-        let mut earlier = self.earlier.clone().unwrap_or_default();
-        earlier.push(EarlierSets { genesis, sets: self.sets.clone() });
-        let mut left = VALIDATOR_SETS;
-        for incarnation in earlier.iter_mut().rev() {
-            let over = incarnation.sets.len().saturating_sub(left);
-            incarnation.sets.drain(..over);
-            left -= incarnation.sets.len();
-        }
-        earlier.retain(|incarnation| !incarnation.sets.is_empty());
-        Some(earlier).filter(|earlier| !earlier.is_empty())
-    }
-
     /// Starts a new version of the set.
-    fn start_version(&mut self) {
+    fn start_version(&mut self, level: FeatureLevel) {
         self.version += 1;
         self.sets.push((self.version, self.set.iter().map(|validator| validator.node).collect()));
-        let over = self.sets.len().saturating_sub(VALIDATOR_SETS);
-        self.sets.drain(..over);
+        if !level.has(Rule::KeptRecords) {
+            let over = self.sets.len().saturating_sub(VALIDATOR_SETS);
+            self.sets.drain(..over);
+        }
     }
 
     /// The validator with this key.
@@ -239,6 +225,9 @@ impl State {
         if known.is_none() && self.validators.set.len() >= VALIDATORS {
             return Err(Rejection::Full { what: format!("the set: at most {VALIDATORS} validators") });
         }
+        if known.is_none() && self.has(Rule::KeptRecords) {
+            self.validators.check_keys(self.validators.set.len() + 1)?;
+        }
         let has_connected =
             known.is_some_and(|known| known.has_connected) || self.validators.former.contains(&validator.node);
         let from = known.map_or_else(String::new, |known| known.address.clone());
@@ -250,7 +239,7 @@ impl State {
         set.set.sort_unstable_by_key(|validator| validator.node);
         set.former.retain(|old| *old != validator.node);
         if is_new {
-            set.start_version();
+            set.start_version(self.meta.level);
         }
         self.store_validators(fx);
         decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), fx);
@@ -291,7 +280,7 @@ impl State {
         let set = &mut self.validators;
         let has_connected = set.get(&node).is_some_and(|validator| validator.has_connected);
         set.set.retain(|validator| validator.node != node);
-        set.start_version();
+        set.start_version(self.meta.level);
         if has_connected {
             set.former.push(node);
             let over = set.former.len().saturating_sub(FORMER_VALIDATORS);
@@ -308,7 +297,7 @@ impl State {
         }
     }
 
-    fn store_validators(&self, fx: &mut Effects) {
+    pub(super) fn store_validators(&self, fx: &mut Effects) {
         fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         fx.events.push(ClusterEvent::Validators { version: self.validators.version });
     }

@@ -150,7 +150,7 @@ mod tests {
         let lie = Attestation { root: Digest([2; 32]), ..truth.clone() };
         assert_eq!(witness.record_attestation(liar.id(), &lie, liar.sign(&lie)), None);
         let signatures = [&liar, &honest].map(|key| (key.id(), key.sign(&truth))).to_vec();
-        let certificate = Certificate { attestation: truth.clone(), signatures };
+        let certificate = Certificate { attestation: truth.clone(), signatures, times: None };
         let evidence = witness.detect_equivocation(&certificate);
         assert_eq!(evidence.iter().map(|item| item.validator).collect::<Vec<_>>(), [liar.id()]);
         // The same signature also proves it as a single attestation, without the certificate.
@@ -169,7 +169,8 @@ mod tests {
         witness.record_attestation(known.id(), &truth, stored);
         let (set, verified) = ([known.id(), other.id()].into(), witness.verified_signatures(&truth));
         let check = |attestation: &Attestation, signatures: &[(NodeId, Signature)]| {
-            let certificate = Certificate { attestation: attestation.clone(), signatures: signatures.to_vec() };
+            let certificate =
+                Certificate { attestation: attestation.clone(), signatures: signatures.to_vec(), times: None };
             certificate.check_with(&set, 2, &verified)
         };
         let (first, second) = ((known.id(), stored), (other.id(), other.sign(&truth)));

@@ -429,6 +429,7 @@ pub(crate) const fn is_about_records(command: &Command) -> bool {
             | Command::Evidence(_)
             | Command::ValidatorConnected(_)
             | Command::RenewAttempt(_)
+            | Command::AddRecordFacts(_)
             | Command::PolicyReadiness(_)
     )
 }

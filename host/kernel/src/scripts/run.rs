@@ -23,6 +23,7 @@
 //!   `rollback SLOT`, `builtin POLICY`, `shadow POLICY` (starts a shadow), `shadow SLOT` (ends it).
 //!   `once KEY COMMAND` runs one of these decisions, a claim or a transfer with an idempotency key.
 //! - Supers: `unready POLICY REASON` (the super reports that it cannot run the policy).
+//! - Validators: `validators N` adds and removes one N times, and prints the versions of the set that are known.
 //! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,7 @@ use super::{checked_rounds, print};
 use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
+use crate::records::validators::Validator;
 use crate::round::cause;
 use crate::testing::{self, NativePolicy};
 use crate::{
@@ -97,6 +99,18 @@ impl ScriptRunner {
         self.world.state.meta.level
     }
 
+    fn change_validators(&mut self, times: u64) -> Result<Vec<String>, String> {
+        let validator = Validator { node: node("V"), name: "v".into(), address: "v:1".into(), has_connected: false };
+        for _ in 0..times {
+            for operation in [Operation::AddValidator(validator.clone()), Operation::RemoveValidator(validator.node)] {
+                self.world.operate("", operation).reply.map_err(|why| format!("{why:?}"))?;
+            }
+        }
+        let validators = &self.world.state.validators;
+        let (oldest, _) = validators.sets.first().ok_or("no set is known")?;
+        Ok(vec![format!("the sets {oldest} to {} are known", validators.version)])
+    }
+
     /// Runs a command and returns its output.
     pub(crate) fn run(&mut self, line: &str) -> Result<Vec<String>, String> {
         if let Some(keyed) = line.strip_prefix("once ") {
@@ -126,6 +140,7 @@ impl ScriptRunner {
                     world.apply(Command::ReportOutdated(ReportOutdated { node, version, now_ms: world.now_ms }))
                 })
             }
+            "validators" => self.change_validators(words.number(0)?),
             "round" => self.rounds(1, &words, false),
             "rounds" => self.rounds(words.number(0)?, &words, true),
             "services" => {

@@ -19,6 +19,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits::ANCESTORS;
 use crate::members::{Absence, QueueState};
+use crate::records::validators::Validators;
 use crate::round::{Presence, SeatRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Genesis, LogIndex, MemberNumber, Rejection, Reply,
@@ -100,6 +101,7 @@ impl State {
         let backup_ms = self.meta.stamp_ms;
         let was_unconfirmed = self.unconfirmed_restore().is_some();
         let now_ms = self.resume_time(restore.now_ms, fx);
+        let record_facts = self.record_facts();
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);
@@ -120,7 +122,7 @@ impl State {
                 (restore.level.has(Rule::RestoreRecovery)).then_some((report, self.meta.next_number)).unzip();
             self.meta.restored =
                 Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
-            self.validators.earlier_sets(before)
+            self.validators.newest_earlier_sets(before)
         } else {
             None
         };
@@ -161,8 +163,12 @@ impl State {
         // Signatures name the genesis of the original cluster. The batches are therefore dropped, and an operator must
         // add the validators again.
         self.forget_records(fx);
-        if earlier_sets.is_some() {
+        if restore.level.has(Rule::KeptRecords) {
+            self.validators.add_facts(record_facts);
+        } else {
             self.validators.earlier = earlier_sets;
+        }
+        if self.validators != Validators::default() {
             fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         }
         self.drop_undone_requests(fx);
@@ -180,7 +186,8 @@ impl State {
 mod tests {
     use super::*;
     use crate::members::{Hello, HelloRejection};
-    use crate::records::validators::{EarlierSets, Validator};
+    use crate::records::past::EarlierSets;
+    use crate::records::validators::Validator;
     use crate::scripts::world::{SimulatedRound, World, node};
     use crate::{
         Command, FeatureLevel, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super,

@@ -213,7 +213,7 @@ keys! {
         "who may submit unsigned bodies, which this node signs and pays for: only its `operator`, by token or socket, \
          or anyone (`open`)";
     "records.streams" = 64, VALIDATOR, STREAMS: u64 = number(1, 10_000), in records.streams,
-        "nodes that may stream all sealed records from this node at the same time";
+        "followers that stream records from this node at the same time; further ones take turns";
 
     "statements.accept_until_round" = 0, VALIDATOR,
         ACCEPT_UNTIL_ROUND: u64 = number(0, 1_000_000_000_000), field accept_until_round,

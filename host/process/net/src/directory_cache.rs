@@ -10,6 +10,7 @@ use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
 use config::PeerAddress;
 use futures_util::TryFutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
+use kernel::base::limits::ANCESTORS;
 use kernel::{ClusterId, Genesis, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -203,7 +204,10 @@ impl DirectoryCache {
         directory.check_trust(signer, &trusted, cluster, self.platform().time_ms())?;
         self.known().learn_ancestors(&presented, &ancestors);
         let directory = Arc::new(directory);
-        if before.is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster) {
+        if before
+            .as_ref()
+            .is_some_and(|before| before.version > directory.version && before.cluster == directory.cluster)
+        {
             // The node already has a newer directory, so there is nothing to update.
             return Ok(directory);
         }
@@ -213,8 +217,9 @@ impl DirectoryCache {
             supers: directory.super_addresses(),
             is_live: false,
         });
+        let is_first = before.is_none_or(|before| before.cluster != directory.cluster);
         if let Some(file) = &self.inner.file
-            && let Err(error) = crate::files::replace_file(file, &envelope)
+            && let Err(error) = store(file, &envelope, is_first.then_some(&presented))
         {
             tracing::warn!(file = %file.display(), %error, "cannot store the directory for the next start");
         }
@@ -290,6 +295,34 @@ impl DirectoryCache {
     }
 }
 
+/// Stores a directory. Before the first one of an incarnation, the stored one gets a name of its own: it may be the only
+/// proof of the last validator sets before a restore.
+fn store(file: &Path, envelope: &[u8], first_of: Option<&ClusterId>) -> std::io::Result<()> {
+    if let Some(cluster) = first_of
+        && let Some((_, genesis)) = read_earlier(file, cluster)
+    {
+        std::fs::rename(file, file.with_file_name(format!("directory-{genesis}.json")))?;
+    }
+    crate::files::replace_file(file, envelope)
+}
+
+/// A stored directory with its genesis, if it belongs to another incarnation of this cluster.
+fn read_earlier(file: &Path, current: &ClusterId) -> Option<(Vec<u8>, Genesis)> {
+    let envelope = std::fs::read(file).ok()?;
+    let cluster: ClusterId = Directory::open(&envelope).ok()?.0.cluster.parse().ok()?;
+    (cluster.id == current.id && cluster.genesis != current.genesis).then_some((envelope, cluster.genesis))
+}
+
+/// The last signed directory of each earlier incarnation in a data folder; at most the [`ANCESTORS`] newest.
+pub fn earlier_directories(data_dir: &Path, current: &ClusterId) -> Vec<Vec<u8>> {
+    let is_directory = |name: &str| name == FILE || name.starts_with("directory-") && name.ends_with(".json");
+    let entries = std::fs::read_dir(data_dir).into_iter().flatten().flatten();
+    let mut files: Vec<_> = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_directory)).collect();
+    files.sort_by_cached_key(|entry| std::cmp::Reverse(entry.metadata().and_then(|data| data.modified()).ok()));
+    let earlier = files.iter().filter_map(|entry| read_earlier(&entry.path(), current));
+    earlier.map(|(envelope, _)| envelope).take(ANCESTORS).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use api::directory::{SuperEntry, ValidatorSet};
@@ -347,6 +380,19 @@ mod tests {
         assert_eq!(cache.directory().borrow().as_ref().unwrap().cluster, cluster(2).to_string());
         cache.accept(signed(4, &[1]), key().id(), &cluster(2).to_string(), &[key().id()].into()).unwrap();
         assert_eq!(known.cluster(), Some(cluster(4)), "the same backup was restored again");
+    }
+
+    #[test]
+    fn the_last_directory_of_each_earlier_incarnation_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let [first, second] = [signed(1, &[]), signed(2, &[1])];
+        store(&file, &first, Some(&cluster(1))).unwrap();
+        assert!(earlier_directories(folder.path(), &cluster(1)).is_empty());
+        assert_eq!(earlier_directories(folder.path(), &cluster(2)), std::slice::from_ref(&first), "before the new one");
+        store(&file, &second, Some(&cluster(2))).unwrap();
+        assert_eq!(earlier_directories(folder.path(), &cluster(2)), [first]);
+        assert_eq!(std::fs::read(&file).unwrap(), second);
     }
 
     #[test]

@@ -14,10 +14,8 @@ pub const STATE_FILE: &str = FileKind::State.name();
 pub const LOG_FILE: &str = FileKind::Log.name();
 /// The file in the data folder with the index of the records of the current cluster incarnation.
 pub const RECORDS_FILE: &str = FileKind::Records.name();
-/// The name under which a node stores its last damaged file of records.
-pub const DAMAGED_RECORDS_FILE: &str = "records.redb.damaged";
-/// The name under which a node stores the segments of its last damaged records.
-pub const DAMAGED_SEGMENTS_FOLDER: &str = "records.segments.damaged";
+/// What a node adds to the names of the damaged files of records that it moves aside.
+pub const DAMAGED_EXTENSION: &str = "damaged";
 /// The file in the data folder with the problems that the node has reported to its hooks.
 pub const NOTIFIED_FILE: &str = "notified.json";
 /// The file in a follower's data folder with its last incident.

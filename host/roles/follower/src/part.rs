@@ -63,7 +63,8 @@ impl Part for FollowerPart {
         };
         // The health comes first, because it can be the reason why the node is not attached.
         let mut all = Vec::from_iter(view.health.as_ref().map(|health| Check::required("health", health.problem())));
-        all.extend([Check::required("attached", why), self.records.check()]);
+        all.push(Check::required("attached", why));
+        all.extend(self.records.checks());
         all.extend(view.checks().map(|own| Check::optional("service", checks::failure(own))));
         Box::pin(std::future::ready(Ok(all)))
     }

@@ -13,9 +13,9 @@ use wire::records::{RecordWithProof, record_with_shared_proofs};
 /// Maximum number of batches that wait for the slowest reader. It is enough for two writes of a node that catches up.
 const CAPACITY: usize = 32;
 /// Maximum size of a read from the store, bytes.
-const PAGE_BYTES: usize = 2 << 20;
+pub const PAGE_BYTES: usize = 2 << 20;
 /// Maximum number of batches in one read.
-const PAGE_BATCHES: usize = 64;
+pub const PAGE_BATCHES: usize = 64;
 
 /// The sealed batches of one node, as it stores them. Clones share the readers.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ impl SealedFeed {
             let _has_readers = self.batches.send(SharedBatch::new(batch));
         }
         // A validator has two writers, whose calls can overtake each other.
-        self.complete_to.send_modify(|known| *known = complete_to.max(*known));
+        self.complete_to.send_if_modified(|known| std::mem::replace(known, complete_to.max(*known)) < complete_to);
     }
 
     /// The log index up to which all sealed batches are stored.

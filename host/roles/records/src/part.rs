@@ -6,20 +6,20 @@ use api::directory::Directory;
 use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
+use kernel::base::format::pluralize;
 use net::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;
 use rest::metrics::Series;
-use store::Records;
 use tokio::sync::watch;
 
-use crate::archive::Archive;
 use crate::events::publish_sealed_batches;
 use crate::feed::SealedFeed;
 use crate::metrics::RecordFigures;
 use crate::record_keys::RecordKeys;
+use crate::stores::RecordStores;
 use crate::submit::Ingress;
-use crate::sync::{REFUSAL, RecordSync};
+use crate::sync::{REFUSAL, RecordSync, SyncMode};
 
 /// The parts of a node that accepts records and stores sealed ones. Parts that need the cluster's genesis are `None`
 /// until it is known.
@@ -29,14 +29,10 @@ pub struct RecordsPart {
     pub cluster: watch::Receiver<Option<ClusterId>>,
     /// Submits records to the supers.
     pub ingress: Ingress,
-    /// Fetches single records from validators.
+    /// The stored records, and the way to those of the validators.
     pub sync: watch::Receiver<Option<RecordSync>>,
-    /// The stored records.
-    pub store: watch::Receiver<Option<Arc<Records>>>,
-    /// Why `store` is still `None`, although the cluster has records.
+    /// Why `sync` is still `None`, although the cluster has records.
     pub open_failure: watch::Receiver<Option<String>>,
-    /// The stored records of earlier cluster incarnations.
-    pub archive: Archive,
     /// Announces the sealed batches when they are stored.
     pub feed: SealedFeed,
     /// Whether anybody may submit raw bodies, which this node then signs and pays for.
@@ -64,48 +60,83 @@ impl RecordsPart {
         Status { time_ms: Some(self.ingress.now_ms()), kept: Some(records_status(self)), ..status }
     }
 
-    /// Checks whether records can be written to disk. A node that stores no records passes.
-    pub fn check(&self) -> Check {
-        Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}")))
+    /// Checks whether records can be written to disk, and whether all are there. A node that stores none passes.
+    pub fn checks(&self) -> [Check; 2] {
+        [
+            Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}"))),
+            Check::optional("has_all_records", self.incompleteness().filter(|_| self.stores_records())),
+        ]
+    }
+
+    /// The node's stores, once they are open.
+    pub fn stores(&self) -> Option<RecordStores> {
+        self.sync.borrow().as_ref().map(|sync| sync.stores().clone())
+    }
+
+    fn stores_records(&self) -> bool {
+        self.sync.borrow().as_ref().is_some_and(|sync| sync.mode() != SyncMode::OnRequest)
     }
 
     fn failure(&self) -> Option<String> {
-        let failure = self.store.borrow().as_ref().and_then(|store| store.failure());
-        failure.or_else(|| self.open_failure.borrow().clone())
+        self.stores().and_then(|stores| stores.failure()).or_else(|| self.open_failure.borrow().clone())
     }
 
-    /// The stored records; `None` while the cluster has none. Fails if their file is not open, because an empty answer
-    /// would be wrong.
-    pub(crate) fn readable_store(&self) -> Result<Option<Arc<Records>>, Problem> {
+    /// Why this node may lack sealed records within its limits.
+    pub(crate) fn incompleteness(&self) -> Option<String> {
+        let sync = self.sync.borrow().clone()?;
+        match sync.missing_here().map(|missing| missing.len()) {
+            Some(count @ 1..) => {
+                Some(format!("this node lacks {}", pluralize(&count, "sealed record", "sealed records")))
+            }
+            Some(0) if sync.is_current() => None,
+            Some(0) | None => {
+                Some("this node has not caught up with a validator, so it may lack the newest records".into())
+            }
+        }
+    }
+
+    /// `None` while the cluster has no records. Fails if their file is not open, because an empty answer would be wrong.
+    pub(crate) fn readable(&self) -> Result<Option<RecordSync>, Problem> {
         match self.open_failure.borrow().as_ref() {
             Some(why) => Err(Problem::new(Code::NotReady, format!("the records cannot be read: {why}"))
                 .hint("retry later, or ask another node")),
-            None => Ok(self.store.borrow().clone()),
+            None => Ok(self.sync.borrow().clone()),
         }
     }
 
     /// Adds the metrics of the stored records.
     pub async fn add_series(&self, series: &mut Series) -> Result<(), Problem> {
-        let store = self.store.borrow().clone();
-        if let Some(store) = store {
-            blocking(move || RecordFigures::of(&store)).await?.add_to(series);
+        let sync = self.sync.borrow().clone();
+        if let Some(sync) = sync {
+            blocking(move || RecordFigures::of(&sync)).await?.add_to(series);
         } else if self.open_failure.borrow().is_some() {
-            RecordFigures { stored: None, is_writable: false }.add_to(series);
+            RecordFigures::default().add_to(series);
         }
         Ok(())
     }
 }
 
 fn records_status(part: &RecordsPart) -> RecordsStatus {
-    let store = part.store.borrow().clone();
-    let figures = store.as_ref().and_then(|store| store.totals().ok());
+    let sync = part.sync.borrow().clone();
+    let figures = sync.as_ref().and_then(|sync| sync.stores().totals().ok());
+    let missing = sync.as_ref().and_then(RecordSync::missing_here);
+    // The store's own index passes gaps, so that they hold up no stream.
+    let before_gap = sync.as_ref().zip(missing.as_ref()).and_then(|(sync, missing)| {
+        let current = sync.stores().current();
+        let (_, first) = missing.ranges().find(|(genesis, _)| *genesis == current.genesis())?;
+        current.seal_before_sequence(*first.start()).ok()
+    });
     RecordsStatus {
         records_kept: figures.as_ref().map(|figures| figures.records),
+        records_missing: missing.map(|missing| missing.len()),
+        records_incomplete: part.incompleteness().filter(|_| part.stores_records()),
         records_bytes: figures.as_ref().map(|figures| figures.bytes),
         last_sequence: figures.as_ref().and_then(|figures| figures.last_sequence),
-        complete_to: figures.as_ref().map(|figures| figures.complete_to.0),
+        complete_to: figures
+            .as_ref()
+            .map(|figures| figures.complete_to.min(before_gap.unwrap_or(figures.complete_to)).0),
         set_version: part.directory.borrow().as_ref().map(|directory| directory.validators.version),
         records_failure: part.failure(),
-        records_refusal: part.sync.borrow().as_ref().filter(|sync| *sync.is_refused.borrow()).map(|_| REFUSAL.into()),
+        records_refusal: sync.filter(RecordSync::is_refused).map(|_| REFUSAL.into()),
     }
 }

@@ -1,23 +1,23 @@
 //! Reads the stored records for the API.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::parse_genesis;
 use api::problem::{Code, Problem};
-use api::view::{RecordView, RecordsPage};
-use kernel::records::sealed_batch::{Proofs, SealedBatch};
-use kernel::{Digest, IdPrefix};
+use api::view::{RecordView, RecordsPage, SinceView};
+use kernel::records::filter::RecordFilter;
+use kernel::{Digest, Genesis, IdPrefix};
 use rest::capacity::blocking;
-use rest::records::{RecordReader, records_page};
+use rest::records::{InIncarnation, PageRequest, RecordReader};
 use rest::watch::Source;
 use rest::{Answer, store_failed};
-use store::{Direction, Records, Seek, SequencePosition, StoreError};
-use wire::records::{RecordWithProof, record_with_proof, record_with_shared_proofs};
+use store::{Direction, Seek, StoreError};
+use wire::records::{RecordQuery, RecordWithProof, SearchPage};
 
 use crate::RecordsPart;
+use crate::search::merge_pages;
 use crate::source::LocalStore;
+use crate::sync::{AskError, RecordSync};
 
 /// Maximum bytes of the records in a page.
 const PAGE_BYTES: usize = 8 << 20;
@@ -25,45 +25,47 @@ const PAGE_BYTES: usize = 8 << 20;
 impl RecordReader for RecordsPart {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
         Box::pin(async move {
-            let store = self.readable_store()?;
-            let read = blocking(move || store.map(|store| store.digests_with(&prefix)).transpose());
-            Ok(read.await?.map_err(store_failed)?.unwrap_or_default())
+            let stores = self.readable()?.map(|sync| sync.stores().all()).unwrap_or_default();
+            let read =
+                blocking(move || stores.iter().map(|store| store.digests_with(&prefix)).collect::<Result<Vec<_>, _>>());
+            Ok(read.await?.map_err(store_failed)?.into_iter().flatten().collect())
         })
     }
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView> {
         Box::pin(async move {
-            self.readable_store()?;
+            let sync = self.readable()?.ok_or_else(|| Problem::of(Code::UnknownRecord))?;
             if let Some(found) = find_stored(self, digest).await? {
                 return Ok(RecordView::of(&found));
             }
-            let sync = self.sync.borrow().clone();
-            let sync = sync.ok_or_else(|| Problem::of(Code::UnknownRecord))?;
-            match sync.fetch(digest, Duration::ZERO).await {
-                Ok(Some(found)) => Ok(RecordView::of(&found)),
-                Ok(None) => Err(Problem::of(Code::UnknownRecord)),
-                Err(why) => Err(Problem::new(
-                    Code::UnknownRecord,
-                    format!("it is not stored here, and fetching it from a validator failed: {why}"),
-                )),
+            let why = match sync.fetch(digest, Duration::ZERO).await {
+                Ok(Some(found)) => return Ok(RecordView::of(&found)),
+                Ok(None) => return Err(Problem::of(Code::UnknownRecord)),
+                Err(why) => why,
+            };
+            let detail = format!("it is not stored here, and fetching it from a validator failed: {why}");
+            // The only validator has nobody to ask, and a node that may not read will never know more.
+            let is_final =
+                matches!(&why, AskError::Call(error) if error.is_denied()) || self.incompleteness().is_none();
+            if is_final {
+                return Err(Problem::new(Code::UnknownRecord, detail));
             }
+            Err(Problem::new(Code::NotReady, detail).hint("the record may exist: retry later, or ask another node"))
         })
     }
 
-    fn page(&self, cluster: Option<String>, seek: Option<Seek<u64>>, limit: usize) -> Answer<'_, RecordsPage> {
+    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage> {
         Box::pin(async move {
-            let store = match cluster {
-                Some(cluster) => records_of_cluster(self, &cluster).await?,
-                None => self.readable_store()?,
-            };
-            let Some(store) = store else { return Ok(RecordsPage::default()) };
-            blocking(move || page(&store, seek, limit)).await?.map_err(store_failed)
+            match self.readable()? {
+                Some(sync) => Listing::new(sync, request)?.page().await,
+                None => Ok(RecordsPage { complete: Some(*self.has_no_validators.borrow()), ..RecordsPage::default() }),
+            }
         })
     }
 
     fn source(&self) -> Box<dyn Source> {
         Box::new(LocalStore {
-            store: self.store.clone(),
+            sync: self.sync.clone(),
             sealed: self.feed.complete_to(),
             cluster: self.cluster.clone(),
             directory: self.directory.clone(),
@@ -72,68 +74,130 @@ impl RecordReader for RecordsPart {
     }
 }
 
-/// Finds a record in this node's store or archive.
+/// Finds a record in this node's stores.
 pub(crate) async fn find_stored(part: &RecordsPart, digest: Digest) -> Result<Option<RecordWithProof>, Problem> {
-    let (store, archive) = (part.store.borrow().clone(), part.archive.clone());
-    let read = blocking(move || {
-        let found = store.map(|store| store.by_digest(&digest)).transpose()?.flatten();
-        match found.and_then(|(batch, position)| record_with_proof(&batch, position)) {
-            Some(found) => Ok(Some(found)),
-            None => archive.find(&digest),
-        }
-    });
-    read.await?.map_err(store_failed)
+    let Some(stores) = part.stores() else { return Ok(None) };
+    blocking(move || stores.find(&digest)).await?.map_err(store_failed)
 }
 
-/// The stored records of the current cluster, or of an earlier incarnation.
-async fn records_of_cluster(part: &RecordsPart, cluster: &str) -> Result<Option<Arc<Records>>, Problem> {
-    let unreadable = || Problem::new(Code::BadQuery, format!("cluster: `{cluster}` is not `id#genesis`"));
-    let genesis = parse_genesis(cluster).ok_or_else(unreadable)?;
-    if part.cluster.borrow().as_ref().is_some_and(|ours| ours.genesis == genesis) {
-        return Ok(part.store.borrow().clone());
-    }
-    let archive = part.archive.clone();
-    let found = blocking(move || archive.records_of(genesis)).await?.map_err(store_failed)?;
-    found.map(Some).ok_or_else(|| {
-        let stored_clusters =
-            part.archive.incarnations().iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let stored_clusters = if stored_clusters.is_empty() { "none".to_owned() } else { stored_clusters };
-        Problem::new(Code::BadQuery, format!("cluster: no records of {cluster} are stored here"))
-            .hint(format!("earlier incarnations with records here: {stored_clusters}"))
-    })
+/// A request for a list, which may span several incarnations.
+struct Listing {
+    sync: RecordSync,
+    request: PageRequest,
+    /// The oldest first. Positions in the last one have no genesis.
+    incarnations: Vec<Genesis>,
 }
 
-/// A page of stored records, with at most `limit` records and about [`PAGE_BYTES`].
-fn page(store: &Records, seek: Option<Seek<u64>>, limit: usize) -> Result<RecordsPage, StoreError> {
-    let totals = store.totals()?;
-    let stored = totals.first_sequence.unwrap_or(0)..=totals.last_sequence.unwrap_or(0);
-    let seek = seek.unwrap_or_else(|| Seek::Before(stored.end().saturating_add(1)));
-    let mut positions = match seek {
-        Seek::After(after) => store.by_sequence(after, limit)?,
-        Seek::Before(before) => store.before_sequence(before, limit)?,
-    };
-    let is_backward = seek.direction() == Direction::Backward;
-    if is_backward {
-        positions.reverse();
-    }
-    let (mut records, mut bytes, mut batch) = (Vec::new(), 0, None::<(SealedBatch, Proofs)>);
-    for SequencePosition { at, position, .. } in positions {
-        if batch.as_ref().is_none_or(|(batch, _)| batch.log_index != at) {
-            batch = store.sealed_at(at)?.map(|batch| {
-                let proofs = batch.proofs();
-                (batch, proofs)
-            });
+/// An index into [`Listing::incarnations`], and a sequence number.
+type Position = (usize, u64);
+
+impl Listing {
+    fn new(sync: RecordSync, request: PageRequest) -> Result<Self, Problem> {
+        let known = sync.incarnations();
+        let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
+        if let Some(unknown) = named.into_iter().flatten().find(|genesis| !known.contains(genesis)) {
+            let known: Vec<String> = known.iter().map(ToString::to_string).collect();
+            let problem = Problem::new(Code::BadQuery, format!("cluster: no records of {unknown} are known here"));
+            return Err(problem.hint(format!("the incarnations are, oldest first: {}", known.join(", "))));
         }
-        let record = batch.as_ref().and_then(|(batch, proofs)| record_with_shared_proofs(batch, proofs, position));
-        let Some(record) = record else { continue };
-        bytes += record.record.payload.len();
-        records.push(RecordView::of(&record));
-        if bytes > PAGE_BYTES {
-            break;
+        Ok(Self { sync, request, incarnations: request.incarnation.map_or(known, |genesis| vec![genesis]) })
+    }
+
+    async fn page(&self) -> Result<RecordsPage, Problem> {
+        let last = self.incarnations.len().saturating_sub(1);
+        let seek = match self.request.seek {
+            None => Seek::Before((last, u64::MAX)),
+            Some(Seek::After(InIncarnation { earlier: None, position: 0 })) => Seek::After((0, 0)),
+            Some(seek) => seek.map(|cursor| (cursor.earlier.map_or(last, |it| self.index_of(it)), cursor.position)),
+        };
+        let is_backward = seek.direction() == Direction::Backward;
+        let SearchPage { mut records, has_more, is_complete } =
+            self.search(*seek.key(), is_backward, self.request.limit).await?;
+        let is_at_an_end = matches!(seek, Seek::Before((_, u64::MAX)) | Seek::After((0, 0)));
+        let has_more_behind = match records.first().filter(|_| !is_at_an_end) {
+            Some(first) => self.search(self.position_of(first), !is_backward, 0).await?.has_more,
+            None => false,
+        };
+        let (mut has_newer, mut has_older) = (has_more, has_more_behind);
+        if is_backward {
+            records.reverse();
+            std::mem::swap(&mut has_newer, &mut has_older);
         }
+        let (since_ms, last_stored) = self.stored_span().await?;
+        let is_beyond = matches!(seek, Seek::After((index, after)) if index == last && after > last_stored);
+        Ok(RecordsPage {
+            next: records.last().filter(|_| has_newer).map(|found| self.cursor_of(found)),
+            previous: records.first().filter(|_| has_older).map(|found| self.cursor_of(found)),
+            since: since_ms.map(|time_ms| SinceView { round: None, time_ms }),
+            ends_at: (is_beyond && records.is_empty()).then(|| last_stored.to_string()),
+            complete: Some(is_complete),
+            records: records.iter().map(RecordView::of).collect(),
+        })
     }
-    if is_backward {
-        records.reverse();
+
+    /// Searches one incarnation after the other, from a position on.
+    async fn search(
+        &self,
+        (start, sequence): Position,
+        is_backward: bool,
+        limit: usize,
+    ) -> Result<SearchPage, Problem> {
+        let mut order: Vec<_> = self.incarnations.iter().copied().enumerate().collect();
+        order.retain(|(index, _)| if is_backward { *index <= start } else { *index >= start });
+        if is_backward {
+            order.reverse();
+        }
+        let (mut all, mut bytes) = (SearchPage { is_complete: true, ..SearchPage::default() }, 0);
+        for (index, genesis) in order {
+            let edge = if is_backward { u64::MAX } else { 0 };
+            let from = if index == start { sequence } else { edge };
+            let limit = if bytes > PAGE_BYTES { 0 } else { limit - all.records.len() };
+            let query = RecordQuery { genesis, filter: self.request.filter, from, is_backward, limit };
+            let page = self.search_incarnation(query).await?;
+            bytes += page.records.iter().map(RecordWithProof::bytes).sum::<usize>();
+            all.records.extend(page.records);
+            all.is_complete &= page.is_complete;
+            if page.has_more {
+                all.has_more = true;
+                break;
+            }
+        }
+        Ok(all)
     }
-    Ok(records_page(records, &stored, seek, store.oldest_ms()?))
+
+    async fn search_incarnation(&self, query: RecordQuery) -> Result<SearchPage, Problem> {
+        let sync = self.sync.clone();
+        let own = blocking(move || sync.search_store(&query, PAGE_BYTES)).await?.map_err(store_failed)?;
+        // Without a filter, the list shows what this node stores.
+        if own.is_complete || query.filter == RecordFilter::default() {
+            return Ok(own);
+        }
+        let mut pages = vec![own];
+        pages.extend(self.sync.search_validators(&query).await);
+        Ok(merge_pages(&query, pages))
+    }
+
+    /// When the oldest stored record of the list was ordered, and the last stored sequence number of its last incarnation.
+    async fn stored_span(&self) -> Result<(Option<u64>, u64), Problem> {
+        let stores: Vec<_> = self.incarnations.iter().map(|genesis| self.sync.stores().get(*genesis)).collect();
+        let read = blocking(move || {
+            let oldest = stores.iter().flatten().find_map(|store| store.oldest_ms().transpose()).transpose()?;
+            let totals = stores.last().and_then(Option::as_ref).map(|store| store.totals()).transpose()?;
+            Ok::<_, StoreError>((oldest, totals.and_then(|totals| totals.last_sequence).unwrap_or(0)))
+        });
+        read.await?.map_err(store_failed)
+    }
+
+    fn index_of(&self, genesis: Genesis) -> usize {
+        self.incarnations.iter().position(|known| *known == genesis).unwrap_or(0)
+    }
+
+    fn position_of(&self, found: &RecordWithProof) -> Position {
+        (self.index_of(found.genesis()), found.proof.sequence())
+    }
+
+    fn cursor_of(&self, found: &RecordWithProof) -> String {
+        let earlier = Some(found.genesis()).filter(|genesis| Some(genesis) != self.incarnations.last());
+        InIncarnation { earlier, position: found.proof.sequence() }.to_string()
+    }
 }

@@ -28,9 +28,9 @@ pub const STEP_MS: u64 = 60 * 60 * 1_000;
 const REMEMBERED_KEYS: usize = 10_000;
 
 /// A record that was ordered, now or by an earlier request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderedRecord {
-    pub digest: Digest,
+    pub record: Record,
     /// Its sequence number.
     pub sequence: u64,
     /// Number of its batch.
@@ -78,13 +78,12 @@ pub(crate) async fn order_or_find(
     node: NodeId,
     record: Record,
 ) -> Result<Result<OrderedRecord, Rejection>, Problem> {
-    let digest = record.digest();
-    match part.ingress.submit(record).await.map_err(Problem::from)? {
-        OrderResult::At { sequence, batch } => Ok(Ok(OrderedRecord { digest, sequence, batch })),
+    match part.ingress.submit(record.clone()).await.map_err(Problem::from)? {
+        OrderResult::At { sequence, batch } => Ok(Ok(OrderedRecord { record, sequence, batch })),
         OrderResult::Refused(rejection) if matches!(*rejection, Rejection::Expired { .. }) => {
             // The supers forget the digest of an expired record once it is sealed.
-            Ok(find_sealed(part, node, digest).await?.ok_or(*rejection).map(|found| OrderedRecord {
-                digest,
+            Ok(find_sealed(part, node, record.digest()).await?.ok_or(*rejection).map(|found| OrderedRecord {
+                record,
                 sequence: found.proof.sequence(),
                 batch: found.proof.certificate.attestation.batch,
             }))

@@ -11,8 +11,11 @@ use futures_util::future::BoxFuture;
 use net::disk_space;
 use net::retry::RetryDelay;
 use store::{Records, StoreError};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+
+use crate::stores::RecordStores;
 
 /// Interval between checks of a working store.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,26 +24,32 @@ pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 /// Opening reads the whole file, so the wait after an attempt is at least this multiple of its duration.
 const WAIT_PER_ATTEMPT: u32 = 4;
 
-/// Reopens the store of records after a failure, and logs the start and the end of the failure. Cancels `restart` if
-/// the file is damaged. `folder` is `None` for a store in memory.
+/// Reopens each store of records after a failure, and logs the start and the end of the failure. Cancels `restart` if
+/// a file is damaged. `folder` is `None` for stores in memory.
 pub fn keep_open(
-    store: Arc<Records>,
+    stores: RecordStores,
     folder: Option<PathBuf>,
     restart: Option<CancellationToken>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let watching = async {
-            loop {
-                sleep(CHECK_INTERVAL).await;
-                let Some(why) = store.failure() else { continue };
-                let disk = folder.as_deref().map(disk_space::describe);
-                tracing::error!(why, disk, "cannot store records; check the disk and its free space");
-                recover(&store, restart.as_ref()).await;
-                tracing::info!("storing records again");
+        // A failure lasts until the store's next write, so no store may wait for another one.
+        let (mut recoveries, mut failed) = (JoinSet::new(), BTreeSet::new());
+        while stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
+            while let Some(Ok(genesis)) = recoveries.try_join_next() {
+                failed.remove(&genesis);
             }
-        };
-        stop.run_until_cancelled(watching).await;
+            for store in stores.all() {
+                let Some(why) = store.failure().filter(|_| failed.insert(store.genesis())) else { continue };
+                let (disk, restart) = (folder.as_deref().map(disk_space::describe), restart.clone());
+                tracing::error!(why, disk, "cannot store records; check the disk and its free space");
+                recoveries.spawn(async move {
+                    recover(&store, restart.as_ref()).await;
+                    tracing::info!("storing records again");
+                    store.genesis()
+                });
+            }
+        }
     })
 }
 

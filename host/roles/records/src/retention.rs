@@ -1,23 +1,25 @@
-//! Retention of sealed records. A node deletes its oldest records when they exceed a limit of bytes or days. It also
-//! checks their age regularly while no new records are sealed.
+//! Retention of sealed records. A node deletes its oldest records, of whichever incarnation, when all of them exceed a
+//! limit of bytes or days. A validator also drops the bodies of refused records.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use config::RecordsConfig;
 use futures_util::future::BoxFuture;
-use kernel::LogIndex;
 use net::cluster_time::system_time_ms;
 use store::{Records, StoreError};
-use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// The shortest interval between two checks.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest interval between two checks.
-const HOUR: Duration = Duration::from_secs(3_600);
+use crate::stores::RecordStores;
+
+/// Time between two checks. A check that finds nothing reads a few rows.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const DAY_MS: u64 = 24 * 3_600_000;
+/// A refused body stays this long after its order, so that its author can check the refusal, ms.
+const REFUSED_BODY_MS: u64 = 3_600_000;
+/// The oldest refused bodies go earlier if all of them take more than this.
+const REFUSED_BODY_BYTES: u64 = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetentionLimits {
@@ -34,20 +36,42 @@ impl RetentionLimits {
     }
 
     /// Deletes records beyond the limits. `now_ms` is ms since 1970.
-    pub fn prune(self, store: &Records, now_ms: u64) -> Result<(), StoreError> {
-        while store.prune(self.bytes, self.older_than(now_ms))? {}
+    pub fn prune(self, stores: &RecordStores, now_ms: u64) -> Result<(), StoreError> {
+        let all = stores.all();
+        let stores: Vec<&Records> = all.iter().map(Arc::as_ref).collect();
+        for (store, keep_bytes) in stores.iter().zip(self.shares(&stores)?) {
+            store.drop_refused_bodies(REFUSED_BODY_BYTES, now_ms.saturating_sub(REFUSED_BODY_MS))?;
+            while store.prune(keep_bytes, self.older_than(now_ms))? {}
+        }
         Ok(())
+    }
+
+    /// The bytes that each store may keep; the current one is the last. Newer incarnations are served first.
+    fn shares(self, stores: &[&Records]) -> Result<Vec<Option<u64>>, StoreError> {
+        let Some(limit) = self.bytes else { return Ok(vec![None; stores.len()]) };
+        // Each store's place in time, and its bytes. The current one is the newest, whatever the clocks said.
+        let mut sizes = Vec::new();
+        for (index, store) in stores.iter().enumerate() {
+            sizes.push(((index + 1 == stores.len(), store.oldest_ms()?, index), store.totals()?.bytes));
+        }
+        let newer_bytes = |place| sizes.iter().filter(|(other, _)| *other > place).map(|(_, bytes)| bytes).sum();
+        Ok(sizes.iter().map(|(place, _)| Some(limit.saturating_sub(newer_bytes(*place)))).collect())
     }
 
     /// Deletes records beyond the limits, and returns their disk space. After a failure the node can reopen and use
     /// the files, so the error is only logged.
-    pub(crate) fn shrink(self, store: &mut Records) {
-        match store.shrink(self.bytes, self.older_than(system_time_ms())) {
-            Ok(0) => {}
-            Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the files of records"),
-            Err(error) => {
-                let reopened = store.reopen().is_ok();
-                tracing::warn!(%error, reopened, "cannot compact the files of records");
+    pub(crate) fn shrink(self, earlier: &mut [Records], current: &mut Records) {
+        let shares = self.shares(&earlier.iter().chain([&*current]).collect::<Vec<_>>()).unwrap_or_default();
+        for (store, keep_bytes) in earlier.iter_mut().chain([current]).zip(shares) {
+            // A node whose limits are gone copies the records again that it has deleted.
+            let forgotten = if self.bytes.or(self.days).is_none() { store.forget_pruning() } else { Ok(()) };
+            match forgotten.and_then(|()| store.shrink(keep_bytes, self.older_than(system_time_ms()))) {
+                Ok(0) => {}
+                Ok(freed_bytes) => tracing::info!(freed_bytes, "compacted the files of records"),
+                Err(error) => {
+                    let reopened = store.reopen().is_ok();
+                    tracing::warn!(%error, reopened, "cannot compact the files of records");
+                }
             }
         }
     }
@@ -56,33 +80,30 @@ impl RetentionLimits {
         self.days.map(|days| now_ms.saturating_sub(days.saturating_mul(DAY_MS)))
     }
 
-    /// Prunes after new batches and at least every hour, until `stop`.
-    pub fn run(
-        self,
-        store: Arc<Records>,
-        mut sealed: watch::Receiver<LogIndex>,
-        stop: CancellationToken,
-    ) -> BoxFuture<'static, ()> {
+    /// Prunes until `stop`. In between, it indexes the records that an earlier release has stored.
+    pub fn run(self, stores: RecordStores, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if self == (Self { bytes: None, days: None }) {
-                return stop.cancelled().await;
-            }
             let pruning = async {
                 loop {
-                    let store = Arc::clone(&store);
-                    let pruned = tokio::task::spawn_blocking(move || self.prune(&store, system_time_ms())).await;
-                    if let Ok(Err(error)) = pruned {
-                        tracing::error!(%error, "cannot delete sealed records beyond the limits");
+                    let stores = stores.clone();
+                    let step = tokio::task::spawn_blocking(move || {
+                        // The task that reopens a failed store logs the failure.
+                        if stores.all().iter().any(|store| store.must_reopen()) {
+                            return Ok(false);
+                        }
+                        self.prune(&stores, system_time_ms())?;
+                        stores.all().iter().try_fold(false, |has_more, store| Ok(store.index_more()? | has_more))
+                    });
+                    let step: Result<Result<bool, StoreError>, _> = step.await;
+                    match step {
+                        Ok(Ok(true)) => continue,
+                        Ok(Err(error)) => tracing::error!(%error, "cannot delete or index sealed records"),
+                        Ok(Ok(false)) | Err(_) => {}
                     }
-                    sleep(MIN_INTERVAL).await;
-                    if let Ok(Err(_)) = timeout(HOUR, sealed.changed()).await {
-                        return;
-                    }
+                    sleep(CHECK_INTERVAL).await;
                 }
             };
             stop.run_until_cancelled(pruning).await;
-            // If all senders of `sealed` are gone, pruning ends before `stop`. Wait for `stop` in that case too.
-            stop.cancelled().await;
         })
     }
 }
@@ -93,44 +114,31 @@ const fn nonzero(number: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::certificate::{Attestation, Certificate, Verdict};
-    use kernel::records::record::Record;
+    use kernel::records::certificate::Verdict;
     use kernel::records::sealed_batch::SealedBatch;
-    use kernel::{ClusterId, Digest, Genesis, NodeId};
+    use kernel::{Genesis, LogIndex};
+    use store::{Disk, KEEP_SIGNED_ROOTS};
 
     use super::*;
+    use crate::testing::{GENESIS, batch};
 
-    const GENESIS: Genesis = Genesis([1; 16]);
+    const EARLIER: [Genesis; 2] = [Genesis([9; 16]), Genesis([2; 16])];
 
-    fn open() -> Records {
-        Records::open(&store::Disk::memory(), GENESIS).unwrap()
+    fn open() -> RecordStores {
+        RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap()
     }
 
-    /// Consecutive batches of one record each, ordered at these times. They have no signatures; the store does not
-    /// check them.
-    fn sealed_batches(times: impl Iterator<Item = u64>) -> Vec<SealedBatch> {
-        let batch = |(number, ordered_ms): (u64, u64)| {
-            let attestation = Attestation {
-                cluster: ClusterId { id: "lab".into(), genesis: GENESIS },
-                batch: number,
-                attempt: 0,
-                set_version: 1,
-                policy: Digest([2; 32]),
-                first_sequence: number,
-                count: 1,
-                root: Digest([3; 32]),
-            };
-            let record = Record::new(NodeId([4; 32]), number.to_be_bytes().into(), None);
-            SealedBatch {
-                log_index: LogIndex(number),
-                previous: LogIndex(number - 1),
-                ordered_ms,
-                certificate: Certificate { attestation, signatures: Vec::new() },
-                verdicts: vec![Verdict::Signed],
-                records: vec![record],
-            }
-        };
-        (1..).zip(times).map(batch).collect()
+    /// Stores consecutive batches of one record each, ordered at these times.
+    fn fill(stores: &RecordStores, genesis: Genesis, times: impl IntoIterator<Item = u64>) {
+        let batches: Vec<_> = (1..)
+            .zip(times)
+            .map(|(number, ordered_ms)| SealedBatch { ordered_ms, ..batch(genesis, number, 1) })
+            .collect();
+        stores.get_or_create(genesis).unwrap().seal(&batches, KEEP_SIGNED_ROOTS).unwrap();
+    }
+
+    fn batches(stores: &RecordStores, genesis: Genesis) -> u64 {
+        stores.get(genesis).unwrap().totals().unwrap().batches
     }
 
     fn limits(keep_days: u64, keep_bytes: u64) -> RetentionLimits {
@@ -139,41 +147,55 @@ mod tests {
 
     #[test]
     fn old_records_are_deleted_although_nothing_new_is_sealed() {
-        let store = open();
-        let times = [10, 10 + DAY_MS, 10 + 5 * DAY_MS];
-        store.seal(&sealed_batches(times.into_iter()), store::KEEP_SIGNED_ROOTS).unwrap();
-        for (days, left) in [(2, 2), (3, 1), (100, 1)] {
-            limits(2, 0).prune(&store, 11 + days * DAY_MS).unwrap();
-            assert_eq!(store.totals().unwrap().batches, left, "after {days} days; the newest always stays");
+        let stores = open();
+        fill(&stores, EARLIER[0], [1, 20]);
+        fill(&stores, GENESIS, [10, 10 + DAY_MS, 10 + 5 * DAY_MS]);
+        for (days, left) in [(2, [1, 2]), (3, [0, 1]), (100, [0, 1])] {
+            limits(2, 0).prune(&stores, 11 + days * DAY_MS).unwrap();
+            let found = [EARLIER[0], GENESIS].map(|genesis| batches(&stores, genesis));
+            assert_eq!(found, left, "after {days} days; the newest batch of the current incarnation always stays");
         }
     }
 
     #[test]
-    fn records_beyond_the_byte_limit_are_deleted() {
-        let store = open();
-        store.seal(&sealed_batches(0..200), store::KEEP_SIGNED_ROOTS).unwrap();
-        let before = store.totals().unwrap();
-        limits(0, 0).prune(&store, u64::MAX).unwrap();
-        assert_eq!(store.totals().unwrap(), before);
-        limits(0, before.bytes / 2).prune(&store, 1).unwrap();
-        let after = store.totals().unwrap();
-        assert!(after.bytes <= before.bytes / 2 && after.batches >= 90, "{after:?}");
+    fn all_incarnations_share_the_byte_limit_and_the_oldest_goes_first() {
+        let stores = open();
+        let all = [EARLIER[0], EARLIER[1], GENESIS];
+        (0..).zip(all).for_each(|(at, genesis)| fill(&stores, genesis, 100 * at..100 * at + 20));
+        let before = stores.totals().unwrap();
+        limits(0, 0).prune(&stores, u64::MAX).unwrap();
+        assert_eq!(stores.totals().unwrap(), before);
+        limits(0, before.bytes / 2).prune(&stores, 1).unwrap();
+        let left = all.map(|genesis| batches(&stores, genesis));
+        assert!(matches!(left, [0, 9..=10, 20]) && stores.totals().unwrap().bytes <= before.bytes / 2, "{left:?}");
+        assert_eq!(stores.holdings().unwrap().deleted.len(), 60 - left.iter().sum::<u64>());
+    }
+
+    #[test]
+    fn a_refused_body_is_dropped_after_an_hour_without_any_limit() {
+        let stores = open();
+        let refused =
+            SealedBatch { verdicts: vec![Verdict::Refused("no".into()), Verdict::Signed], ..batch(GENESIS, 1, 2) };
+        stores.current().seal(std::slice::from_ref(&refused), KEEP_SIGNED_ROOTS).unwrap();
+        for (age_ms, has_body) in [(REFUSED_BODY_MS, true), (REFUSED_BODY_MS + 1, false)] {
+            limits(0, 0).prune(&stores, refused.ordered_ms + age_ms).unwrap();
+            let stored = stores.current().sealed_at(LogIndex(1)).unwrap().unwrap();
+            assert_eq!(stored.records.iter().map(|it| it.whole().is_some()).collect::<Vec<_>>(), [has_body, true]);
+        }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn new_batches_trigger_pruning() {
-        let (store, (to, sealed), stop) = (Arc::new(open()), watch::channel(LogIndex(0)), CancellationToken::new());
-        let batches = sealed_batches(0..100);
-        store.seal(&batches[..1], store::KEEP_SIGNED_ROOTS).unwrap();
-        let bytes = store.totals().unwrap().bytes * 10;
-        let running = tokio::spawn(limits(0, bytes).run(Arc::clone(&store), sealed, stop.clone()));
-        store.seal(&batches[1..], store::KEEP_SIGNED_ROOTS).unwrap();
-        to.send_replace(LogIndex(100));
-        while store.totals().unwrap().bytes > bytes {
-            sleep(MIN_INTERVAL).await;
+    async fn a_running_node_prunes_new_batches() {
+        let (stores, stop) = (open(), CancellationToken::new());
+        fill(&stores, GENESIS, 0..1);
+        let bytes = stores.totals().unwrap().bytes * 10;
+        let running = tokio::spawn(limits(0, bytes).run(stores.clone(), stop.clone()));
+        fill(&stores, GENESIS, 0..100);
+        while stores.totals().unwrap().bytes > bytes {
+            sleep(CHECK_INTERVAL).await;
         }
         // Larger numbers take more bytes, so the number of batches varies.
-        let left = store.totals().unwrap().batches;
+        let left = batches(&stores, GENESIS);
         assert!((8..=10).contains(&left), "{left}");
         stop.cancel();
         running.await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api::header;
 use api::problem::{Code, Problem};
-use api::view::{CertificateView, Submitted};
+use api::view::{CertificateView, Submitted, header_text, signature_text};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -20,25 +20,31 @@ use rest::input::{BODY_BYTES, QueryParams, body};
 use rest::signed::{UnverifiedPayload, read_envelope};
 use rest::{App, Route, RouteTable, Routes, route};
 use serde::Deserialize;
+use tokio::time::{Instant, sleep, sleep_until};
 use utoipa::{IntoParams, ToSchema};
 use wire::records::RecordWithProof;
 
-use crate::RecordsPart;
 use crate::reader::find_stored;
 use crate::record_keys::{OrderedRecord, order_or_find, submit_once};
+use crate::{RecordsPart, import};
 
-pub const ROUTES: &[Route<RecordsApp>] = &[route!(Public: submit)];
+pub const ROUTES: &[Route<RecordsApp>] = &[route!(Public: submit), route!(Admin: import::import_records)];
 
 /// How long a record without the author's signature is valid, unless it has an `Idempotency-Key` or `expires_ms`.
 const UNSIGNED_VALIDITY_MS: u64 = 10 * 60 * 1_000;
 /// Maximum wait for a record to be sealed. The response timeout reduces it to 25 s.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
+/// A node whose stream is current waits this long for its own store, before it also asks a validator.
+const STORE_WAIT: Duration = Duration::from_secs(2);
+/// Wait before the validators are asked again.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+
 /// The state of these routes.
 #[derive(Clone)]
 pub struct RecordsApp {
     app: App,
-    part: RecordsPart,
+    pub(crate) part: RecordsPart,
 }
 
 impl AsRef<App> for RecordsApp {
@@ -127,7 +133,8 @@ pub async fn submit(
             }
         }
     };
-    let OrderedRecord { digest, sequence, batch } = ordered;
+    let OrderedRecord { record, sequence, batch } = ordered;
+    let digest = record.digest();
     let mut response = Submitted {
         digest: digest.to_string(),
         sequence,
@@ -135,11 +142,16 @@ pub async fn submit(
         state: "ordered".into(),
         certificate: None,
         expires_ms: None,
+        author: Some(record.author.to_string()),
+        header: header_text(&record),
+        signature: signature_text(&record),
+        ordered_ms: None,
     };
     if query.wait == Some(Wait::Sealed) {
         let timeout = MAX_WAIT.min(app.response_timeout / 6 * 5);
         if let Some(sealed) = wait_until_sealed(part, digest, timeout).await? {
             response.state = sealed.proof.verdict.name().into();
+            response.ordered_ms = Some(sealed.ordered_ms);
             response.certificate = Some(CertificateView::of(&sealed.proof));
             return Ok((StatusCode::CREATED, Json(response)).into_response());
         }
@@ -221,31 +233,35 @@ async fn wait_until_sealed(
     digest: Digest,
     timeout: Duration,
 ) -> Result<Option<RecordWithProof>, Problem> {
-    let deadline = tokio::time::Instant::now() + timeout;
-    // A node that stores sealed records waits for its own store. Other nodes ask a validator.
-    let stores_records = stores_records(part);
-    loop {
-        // Subscribe first, so that no batch is stored unnoticed between the search and the wait.
-        let mut new_batches = part.feed.subscribe();
-        if let Some(found) = find_stored(part, digest).await? {
-            return Ok(Some(found));
+    let deadline = Instant::now() + timeout;
+    let stored = async {
+        loop {
+            // Subscribe first, so that no batch is stored unnoticed between the search and the wait.
+            let mut new_batches = part.feed.subscribe();
+            if let Some(found) = find_stored(part, digest).await? {
+                return Ok(found);
+            }
+            if let Some(found) = new_batches.wait_for(digest).await {
+                return Ok(found);
+            }
         }
-        if !stores_records {
-            let sync = part.sync.borrow().clone();
-            let Some(sync) = sync else { return Ok(None) };
-            let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
-            let fetched = tokio::time::timeout(remaining, sync.fetch(digest, remaining)).await;
-            return Ok(fetched.ok().and_then(Result::ok).flatten());
+    };
+    // The node may have no stream, or one that is behind, or it may have deleted the record.
+    let fetched = async {
+        let Some(sync) = part.sync.borrow().clone() else { return std::future::pending().await };
+        if sync.is_current() {
+            sleep(STORE_WAIT).await;
         }
-        match tokio::time::timeout_at(deadline, new_batches.wait_for(digest)).await {
-            Ok(Some(found)) => return Ok(Some(found)),
-            Ok(None) => {}
-            Err(_) => return Ok(None),
+        loop {
+            if let Ok(Some(found)) = sync.fetch(digest, deadline.saturating_duration_since(Instant::now())).await {
+                return found;
+            }
+            sleep(ASK_AGAIN).await;
         }
+    };
+    tokio::select! {
+        found = stored => found.map(Some),
+        found = fetched => Ok(Some(found)),
+        () = sleep_until(deadline) => Ok(None),
     }
-}
-
-/// Whether this node stores all sealed records.
-fn stores_records(part: &RecordsPart) -> bool {
-    part.store.borrow().is_some() && part.sync.borrow().as_ref().is_some_and(|sync| sync.follows())
 }

@@ -9,14 +9,16 @@ use kernel::{ClusterId, LogIndex};
 use rest::capacity::blocking;
 use rest::watch::{BATCHES_PER_PAGE, Page, RecordPosition, Source, end_of_batch, is_gap};
 use rest::{Answer, store_failed};
-use store::Records;
+use store::{Records, StoreError};
 use tokio::sync::watch;
 use wire::records::record_with_shared_proofs;
+
+use crate::sync::RecordSync;
 
 /// The store of a follower or validator.
 pub(crate) struct LocalStore {
     /// `None` until the node has opened it.
-    pub(crate) store: watch::Receiver<Option<Arc<Records>>>,
+    pub(crate) sync: watch::Receiver<Option<RecordSync>>,
     /// The log index up to which sealed batches are stored.
     pub(crate) sealed: watch::Receiver<LogIndex>,
     /// The cluster, once the store is open.
@@ -45,17 +47,17 @@ impl Source for LocalStore {
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
         // Batches that are sealed from here on end the next wait.
         self.sealed.mark_unchanged();
-        let store = self.store.borrow().clone();
+        let sync = self.sync.borrow().clone();
         Box::pin(async move {
-            let Some(store) = store else { return Ok(None) };
-            blocking(move || page_of_store(&store, after)).await?.map_err(store_failed)
+            let Some(sync) = sync else { return Ok(None) };
+            blocking(move || next_page(&sync, after)).await?.map_err(store_failed)
         })
     }
 
     fn wait_for_more(&mut self, _: RecordPosition) -> BoxFuture<'_, bool> {
         Box::pin(async {
-            if self.store.borrow().is_none() {
-                return self.store.wait_for(Option::is_some).await.is_ok();
+            if self.sync.borrow().is_none() {
+                return self.sync.wait_for(Option::is_some).await.is_ok();
             }
             self.sealed.changed().await.is_ok()
         })
@@ -67,7 +69,7 @@ impl LocalStore {
     /// does not tell. But a directory names the log index at which a super signed it.
     fn end_index(&self) -> Option<LogIndex> {
         let Some(cluster) = self.cluster.borrow().as_ref().map(ToString::to_string) else {
-            // A follower opens its store when the cluster has validators. Without them, there are no records.
+            // A follower opens its store once the cluster has had validators. Without them, there are no records.
             return self.has_no_validators.borrow().then_some(LogIndex(0));
         };
         let sealed = *self.sealed.borrow();
@@ -97,23 +99,38 @@ async fn changed<T>(value: &mut watch::Receiver<T>) {
     }
 }
 
-fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>, store::StoreError> {
+/// The next records after a position. After the last ones of an incarnation come those of the next one.
+fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, StoreError> {
+    let (incarnations, current) = (sync.incarnations(), sync.stores().current().genesis());
+    let start_of =
+        |genesis| RecordPosition { earlier: Some(genesis).filter(|it| *it != current), ..end_of_batch(LogIndex(0)) };
+    let is_oldest = after == start_of(current);
+    let named = incarnations.iter().position(|genesis| *genesis == after.earlier.unwrap_or(current));
+    for (index, genesis) in incarnations.iter().enumerate().skip(named.filter(|_| !is_oldest).unwrap_or(0)) {
+        let from = if Some(index) == named { after } else { start_of(*genesis) };
+        let Some(store) = sync.stores().get(*genesis) else { continue };
+        if let Some(page) = page_of_store(&store, from)? {
+            return Ok(Some(Page { has_gap: page.has_gap || named.is_none(), ..page }));
+        }
+    }
+    Ok(None)
+}
+
+fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>, StoreError> {
+    let position_of = |sealed_at, index| RecordPosition { sealed_at, index, ..after };
     let mut batches = store.after(after.sealed_at, usize::MAX, BATCHES_PER_PAGE)?;
     let has_gap = batches.first().is_some_and(|batch| is_gap(after, batch.previous));
     // A client that reconnects may have received only a part of the batch at `after`.
     if after.index < u32::MAX {
         batches.splice(0..0, store.sealed_at(after.sealed_at)?);
     }
-    let Some(last) = batches.last().map(|batch| end_of_batch(batch.log_index)) else { return Ok(None) };
-    if last <= after {
-        return Ok(None);
-    }
+    let Some(last) = batches.last().map(|batch| position_of(batch.log_index, u32::MAX)) else { return Ok(None) };
     let mut records = Vec::new();
     for batch in &batches {
         let proofs = batch.proofs();
         for index in 0..batch.certificate.attestation.count {
-            let position = RecordPosition { sealed_at: batch.log_index, index };
-            if position > after {
+            let position = position_of(batch.log_index, index);
+            if position.is_after(after) {
                 records.extend(
                     record_with_shared_proofs(batch, &proofs, index).map(|record| (position, RecordView::of(&record))),
                 );
@@ -132,7 +149,7 @@ mod tests {
 
     /// The senders of a follower's [`LocalStore`].
     struct Node {
-        _store: watch::Sender<Option<Arc<Records>>>,
+        _sync: watch::Sender<Option<RecordSync>>,
         cluster: watch::Sender<Option<ClusterId>>,
         sealed: watch::Sender<LogIndex>,
         directory: watch::Sender<Option<Arc<Directory>>>,
@@ -141,13 +158,13 @@ mod tests {
 
     /// A follower that has just started.
     fn new_node() -> (Node, LocalStore) {
-        let (_store, store) = watch::channel(None);
+        let (_sync, sync) = watch::channel(None);
         let ((cluster, cluster_rx), (sealed, sealed_rx)) = (watch::channel(None), watch::channel(LogIndex(0)));
         let ((directory, directory_rx), (no_validators, has_no_validators)) =
             (watch::channel(None), watch::channel(false));
         let source =
-            LocalStore { store, sealed: sealed_rx, cluster: cluster_rx, directory: directory_rx, has_no_validators };
-        (Node { _store, cluster, sealed, directory, no_validators }, source)
+            LocalStore { sync, sealed: sealed_rx, cluster: cluster_rx, directory: directory_rx, has_no_validators };
+        (Node { _sync, cluster, sealed, directory, no_validators }, source)
     }
 
     fn directory(genesis: u8, version: u64) -> Option<Arc<Directory>> {

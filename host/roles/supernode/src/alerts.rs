@@ -5,6 +5,7 @@
 //! `/v1/status`. [`api::view::AlertCode`] is the table of all alerts.
 
 mod clock;
+mod copies;
 mod decisions;
 pub(crate) mod divergence;
 mod expiry;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use api::view::Alert;
 use clock::TimeHealth;
+use copies::CopiesHealth;
 pub(crate) use decisions::failed_checks_hint;
 use forgeries::SuperForgeries;
 pub use health::Health;
@@ -142,20 +144,19 @@ impl Alerts {
         let leader = self.group.leadership().borrow().leader;
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
-        let streams = self.hub.streams();
+        let (streams, count_copies) = (self.hub.streams(), self.hub.copy_counter());
         let now_ms = self.group.now_ms();
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
-            let name = |name: &str, key: &NodeId| if name.is_empty() { key.to_string() } else { name.to_owned() };
             let set = state.validators.set.iter();
             let checking = set.clone().filter(|_| state.statement_rounds().is_some());
-            let reports =
-                checking.filter_map(|row| Some((name(&row.name, &row.node), self.audit_reports.get(&row.node)?)));
+            let reports = checking.filter_map(|row| Some((row.display_name(), self.audit_reports.get(&row.node)?)));
             Health {
                 settled_ago,
                 interval: Duration::from_millis(state.meta.settings.interval_ms),
-                validators: set.map(|row| (name(&row.name, &row.node), streams.contains(&row.node))).collect(),
+                validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
                 quorum: state.quorum(),
+                copies: CopiesHealth::of(state, &count_copies(state)),
                 time: TimeHealth::of(&state.meta),
                 is_restore_unconfirmed: state.unconfirmed_restore().is_some(),
                 level: state.meta.level,

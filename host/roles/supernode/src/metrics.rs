@@ -5,6 +5,7 @@ pub mod forecast;
 mod health;
 mod state;
 
+pub(crate) use self::health::ByNode;
 use api::view::cause_names;
 use kernel::Standing;
 use kernel::history_reach::Reach;

@@ -8,10 +8,12 @@
 //! The crate `records` stores the sealed records, as it does on a follower.
 #![forbid(unsafe_code)]
 
+pub mod connections;
 pub mod metrics;
 mod part;
 pub mod readers;
 pub mod record_server;
+mod reports;
 pub mod signer;
 mod start;
 pub mod statements;

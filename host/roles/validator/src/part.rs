@@ -56,7 +56,8 @@ impl Part for ValidatorPart {
     fn checks(self: Arc<Self>, _: &App) -> Answer<'_, Vec<Check>> {
         let view = self.view.borrow();
         let reason = || view.refused.clone().unwrap_or_else(|| "not connected to a super yet".into());
-        let checks = vec![Check::required("attached", view.supers.is_empty().then(reason)), self.records.check()];
+        let mut checks = vec![Check::required("attached", view.supers.is_empty().then(reason))];
+        checks.extend(self.records.checks());
         Box::pin(async { Ok(checks) })
     }
 

@@ -1,35 +1,43 @@
-//! The record server of a validator. It serves signatures to other validators, streams of all sealed batches, and
-//! single records.
+//! The record server of a validator. It serves signatures to other validators, streams of sealed batches, single
+//! records and searches.
 //!
-//! The number of streams is limited, because each one carries all records. A node that is rejected at the limit fetches
-//! single records instead.
+//! The number of streams is limited, because each one carries all records. Followers beyond the limit take [`turns`],
+//! and fetch single records meanwhile.
 
+mod stream;
+mod turns;
+
+use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::records::sync::RecordSync;
 use api::directory::same_cluster;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::{ClusterId, LogIndex, NodeId};
+use kernel::{ClusterId, Digest, NodeId};
 use net::grpc::Peer;
-use store::Records;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout, timeout_at};
-use tokio_stream::Stream;
+use stream::BatchStream;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
+use turns::Turns;
+use wire::message::Malformed;
 use wire::pb;
 use wire::pb::keeper_server::Keeper;
-use wire::records::{self, RecordWithProof, SealedPart, record_with_proof};
+use wire::records::{self, RecordWithProof, SealedPart, Wanted};
 
 use super::readers::Readers;
 use super::signer::Signer;
 
 /// Maximum number of messages that wait for one client.
 const OUTBOUND_CAPACITY: usize = 2;
-/// If no new batch is sealed for this time, the server sends the log index of the last sent batch as a heartbeat.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum size of the answer to a search, bytes. The slowest line needs 6 s for it with its last record.
+const SEARCH_BYTES: usize = 128 << 10;
+/// Maximum number of searches that read the disk at the same time. The others wait, so that signing does not.
+const MAX_SEARCHES: usize = 2;
 /// Maximum time that a fetch waits for a record to be sealed.
 const MAX_FETCH_WAIT: Duration = Duration::from_secs(30);
 /// Maximum number of waiting fetches.
@@ -43,26 +51,40 @@ pub struct RecordServer {
     cluster: ClusterId,
     signer: Signer,
     readers: Readers,
-    store: Arc<Records>,
-    stream_permits: Arc<Semaphore>,
+    sync: RecordSync,
+    /// The streams of new batches, and those that fill gaps. A follower may need one of each at the same time.
+    following: Turns,
+    repairing: Turns,
+    search_permits: Arc<Semaphore>,
     fetch_permits: Arc<Semaphore>,
     stop: CancellationToken,
 }
 
-/// Creates the service, with a maximum number of `streams`.
+/// Creates the service, with a maximum number of `streams` of each kind.
 pub fn server(
     cluster: ClusterId,
     signer: Signer,
     readers: Readers,
-    store: Arc<Records>,
+    sync: RecordSync,
     streams: usize,
     stop: CancellationToken,
 ) -> KeeperServer {
-    let stream_permits = Arc::new(Semaphore::new(streams));
+    let (following, repairing) = (Turns::new(streams), Turns::new(streams));
+    let search_permits = Arc::new(Semaphore::new(MAX_SEARCHES));
     let fetch_permits = Arc::new(Semaphore::new(MAX_WAITING_FETCHES));
-    KeeperServer::new(RecordServer { cluster, signer, readers, store, stream_permits, fetch_permits, stop })
-        .max_decoding_message_size(records::MESSAGE_BYTES)
-        .max_encoding_message_size(records::MESSAGE_BYTES)
+    KeeperServer::new(RecordServer {
+        cluster,
+        signer,
+        readers,
+        sync,
+        following,
+        repairing,
+        search_permits,
+        fetch_permits,
+        stop,
+    })
+    .max_decoding_message_size(records::MESSAGE_BYTES)
+    .max_encoding_message_size(records::MESSAGE_BYTES)
 }
 
 fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
@@ -70,65 +92,27 @@ fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
     peer.map(Peer::node).ok_or_else(|| Status::internal("the caller's key is unknown"))
 }
 
+fn invalid(error: Malformed) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn read_failed(error: impl Display) -> Status {
+    tracing::error!(%error, "cannot read sealed records");
+    Status::internal("the records cannot be read here")
+}
+
 impl RecordServer {
-    fn check_cluster(&self, named: &str) -> Result<(), Status> {
-        if same_cluster(named, &self.cluster) {
-            return Ok(());
+    /// Checks that the caller belongs to this incarnation of the cluster and may read.
+    async fn admit(&self, node: NodeId, cluster: &str) -> Result<(), Status> {
+        if !same_cluster(cluster, &self.cluster) {
+            return Err(Status::failed_precondition(format!("this validator belongs to {}", self.cluster)));
         }
-        Err(Status::failed_precondition(format!("this validator belongs to {}", self.cluster)))
+        self.readers.check(node).await
     }
 
-    /// Streams sealed batches to one client until it disconnects, or may no longer read.
-    async fn stream_batches(
-        self,
-        node: NodeId,
-        after: LogIndex,
-        out: mpsc::Sender<Result<pb::SealedPart, Status>>,
-        _permit: OwnedSemaphorePermit,
-    ) {
-        let mut reader = self.signer.feed().read_after(after, Arc::clone(&self.store));
-        loop {
-            let page = tokio::select! {
-                () = self.stop.cancelled() => return,
-                () = out.closed() => return,
-                page = timeout(HEARTBEAT_INTERVAL, reader.next()) => page,
-            };
-            let parts = match page {
-                Ok(Ok(page)) => {
-                    page.iter().map(|batch| SealedPart::Batch(Box::new(SealedBatch::clone(batch)))).collect()
-                }
-                Ok(Err(error)) => {
-                    tracing::error!(%error, "cannot read sealed batches");
-                    let _gone = out.send(Err(Status::internal("sealed batches cannot be read here"))).await;
-                    return;
-                }
-                // A gap or a slow disk must not pass for the end. Without heartbeats, the client goes elsewhere.
-                Err(_) if reader.is_behind() => continue,
-                Err(_) => vec![SealedPart::SentUpTo(reader.position())],
-            };
-            if let Err(refusal) = self.readers.check(node).await {
-                let _gone = out.send(Err(refusal)).await;
-                return;
-            }
-            for part in parts {
-                if out.send(Ok(records::write_sealed_part(&part))).await.is_err() {
-                    return;
-                }
-            }
-        }
-    }
-
-    async fn find(&self, digest: kernel::Digest) -> Result<Option<RecordWithProof>, Status> {
-        let store = Arc::clone(&self.store);
-        let found = tokio::task::spawn_blocking(move || store.by_digest(&digest)).await;
-        match found {
-            Ok(Ok(found)) => Ok(found.and_then(|(batch, at)| record_with_proof(&batch, at))),
-            Ok(Err(error)) => {
-                tracing::error!(%error, "cannot read a record");
-                Err(Status::internal("this record cannot be read here"))
-            }
-            Err(_) => Err(Status::internal("reading failed")),
-        }
+    async fn find(&self, digest: Digest) -> Result<Option<RecordWithProof>, Status> {
+        let stores = self.sync.stores().clone();
+        tokio::task::spawn_blocking(move || stores.find(&digest)).await.map_err(read_failed)?.map_err(read_failed)
     }
 }
 
@@ -140,45 +124,80 @@ wire::service! {
         fn attest(pb::AttestRequest) -> pb::AttestAnswer;
         fn follow(pb::FollowRequest) -> FollowStream;
         fn fetch(pb::FetchRequest) -> pb::FetchAnswer;
+        fn holdings(pb::HoldingsRequest) -> pb::HoldingsAnswer;
+        fn search(pb::SearchRequest) -> pb::SearchAnswer;
     }
 }
 
 impl RecordServer {
     async fn attest(&self, request: Request<pb::AttestRequest>) -> Result<Response<pb::AttestAnswer>, Status> {
         let from = caller(&request)?;
-        let attest_request = records::read_attest_request(request.get_ref())
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let attest_request = records::read_attest_request(request.get_ref()).map_err(invalid)?;
         let answer = self.signer.attest(from, &attest_request).await.map_err(|why| why.to_string());
         Ok(Response::new(records::write_attest_answer(answer)))
     }
 
     async fn follow(&self, request: Request<pb::FollowRequest>) -> Result<Response<FollowStream>, Status> {
-        let node = caller(&request)?;
-        self.check_cluster(&request.get_ref().cluster)?;
-        self.readers.check(node).await?;
+        let (node, request) = (caller(&request)?, request.into_inner());
+        self.admit(node, &request.cluster).await?;
+        let wanted = records::read_follow_request(&request).map_err(invalid)?;
+        let turns = if matches!(wanted, Wanted::After(_)) { self.following.clone() } else { self.repairing.clone() };
+        // The other validators have the copies that count, so followers must not hold them up.
+        let permit = match self.signer.validators().get(&node) {
+            Some(_) => None,
+            None => match turns.take().await {
+                Some(permit) => Some(permit),
+                None => {
+                    let refusal = records::write_sealed_part(&SealedPart::TooManyStreams);
+                    return Ok(Response::new(Box::pin(tokio_stream::once(Ok(refusal)))));
+                }
+            },
+        };
         let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);
-        match Arc::clone(&self.stream_permits).try_acquire_owned() {
-            Ok(permit) => {
-                let after = LogIndex(request.get_ref().after);
-                tokio::spawn(self.clone().stream_batches(node, after, out, permit));
+        let stream = BatchStream { server: self.clone(), node, takes_withheld: request.takes_withheld, out };
+        let takes_turns = permit.is_some();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = stream.run(wanted) => {}
+                () = turns.wait_for_end(), if takes_turns => {}
+                () = stream.out.closed() => {}
+                () = stream.server.stop.cancelled() => {}
             }
-            Err(_) => {
-                let _sent = out.try_send(Ok(records::write_sealed_part(&SealedPart::TooManyStreams)));
-            }
-        }
-        Ok(Response::new(Box::pin(ReceiverStream::new(parts))))
+        });
+        // The turn lasts until the node has received the waiting batches, because they take memory.
+        Ok(Response::new(Box::pin(ReceiverStream::new(parts).map(move |part| {
+            let _held = &permit;
+            part
+        }))))
+    }
+
+    async fn holdings(&self, request: Request<pb::HoldingsRequest>) -> Result<Response<pb::HoldingsAnswer>, Status> {
+        self.admit(caller(&request)?, &request.get_ref().cluster).await?;
+        let holdings = self.sync.stores().holdings().map_err(read_failed)?;
+        Ok(Response::new(pb::HoldingsAnswer { holdings: records::write_holdings(&holdings) }))
+    }
+
+    async fn search(&self, request: Request<pb::SearchRequest>) -> Result<Response<pb::SearchAnswer>, Status> {
+        self.admit(caller(&request)?, &request.get_ref().cluster).await?;
+        let query = records::read_search_request(request.get_ref()).map_err(invalid)?;
+        let (sync, permit) = (self.sync.clone(), Arc::clone(&self.search_permits).acquire_owned().await);
+        let page = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            sync.search_store(&query, SEARCH_BYTES)
+        });
+        let mut page = page.await.map_err(read_failed)?.map_err(read_failed)?;
+        page.records.iter_mut().for_each(RecordWithProof::withhold_if_refused);
+        Ok(Response::new(records::write_search_answer(&page)))
     }
 
     async fn fetch(&self, request: Request<pb::FetchRequest>) -> Result<Response<pb::FetchAnswer>, Status> {
-        let node = caller(&request)?;
-        self.check_cluster(&request.get_ref().cluster)?;
-        self.readers.check(node).await?;
-        let digest = records::read_fetch_request(request.get_ref())
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let wait = Duration::from_millis(request.get_ref().wait_ms).min(MAX_FETCH_WAIT);
+        let (node, request) = (caller(&request)?, request.into_inner());
+        self.admit(node, &request.cluster).await?;
+        let digest = records::read_fetch_request(&request).map_err(invalid)?;
+        let wait = Duration::from_millis(request.wait_ms).min(MAX_FETCH_WAIT);
         let deadline = Instant::now() + wait;
         let mut has_waited = false;
-        let found = loop {
+        let mut found = loop {
             let mut new_batches = self.signer.feed().subscribe();
             if let Some(found) = self.find(digest).await? {
                 break Some(found);
@@ -194,6 +213,12 @@ impl RecordServer {
         };
         if has_waited && found.is_some() {
             self.readers.check(node).await?;
+        }
+        if request.takes_withheld {
+            found.iter_mut().for_each(RecordWithProof::withhold_if_refused);
+        } else {
+            // An earlier release can verify only whole records of the current incarnation.
+            found.take_if(|found| found.record.whole().is_none() || found.genesis() != self.cluster.genesis);
         }
         Ok(Response::new(records::write_fetch_answer(found.as_ref())))
     }

@@ -20,7 +20,7 @@ use kernel::records::attempts::LostAttempts;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::validators::{Evidence, Validators};
 use kernel::records::witness::Witness;
-use kernel::{ClusterId, Digest, LogIndex, NodeId, Signature};
+use kernel::{ClusterId, Digest, LogIndex, NodeId};
 use net::keys::NodeKey;
 use parking_lot::{Mutex, MutexGuard};
 use persist::{PendingWrite, write_all};
@@ -29,7 +29,8 @@ use records::feed::SealedFeed;
 use store::Records;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::AbortHandle;
-use wire::records::{AttestRequest, SigningSetup};
+use tokio_util::sync::CancellationToken;
+use wire::records::{AttestRequest, Attested, SigningSetup};
 
 use crate::metrics::{SignerFigures, SignerMetrics};
 
@@ -46,7 +47,7 @@ pub trait SignatureClient: Send + Sync + 'static {
         node: NodeId,
         address: String,
         request: AttestRequest,
-    ) -> BoxFuture<'static, Result<Signature, SignatureError>>;
+    ) -> BoxFuture<'static, Result<Attested, SignatureError>>;
 }
 
 /// Deliberate faults of a validator. All are off by default, and only builds for tests have them.
@@ -85,6 +86,8 @@ struct Inner {
     evaluation_permits: Semaphore,
     writes: mpsc::Sender<PendingWrite>,
     metrics: SignerMetrics,
+    /// Cancelled when the future that writes the batches is dropped.
+    stop: CancellationToken,
 }
 
 #[derive(Clone)]
@@ -181,8 +184,20 @@ impl Signer {
             evaluation_permits: Semaphore::new(cores),
             writes,
             metrics: SignerMetrics::default(),
+            stop: CancellationToken::new(),
         };
-        (Self { inner: Arc::new(inner) }, write_all(store, feed, pending_writes))
+        let stop = inner.stop.clone().drop_guard();
+        let writing = async move {
+            let _stop = stop;
+            write_all(store, feed, pending_writes).await;
+        };
+        (Self { inner: Arc::new(inner) }, writing)
+    }
+
+    /// Runs work that holds this signer. It ends with the node, because a node that restarts in place must be able to
+    /// open the file of records again.
+    pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        tokio::spawn(self.inner.stop.clone().run_until_cancelled_owned(work)).abort_handle()
     }
 
     fn lock(&self) -> MutexGuard<'_, SignerState> {

@@ -19,21 +19,22 @@ use net::listen::Gate;
 use net::tasks::{infallible, run_until};
 use net::{announce, disk_space, tls};
 use policy::{Compiler, Engine};
-use records::archive::{self, Archive};
 use records::feed::SealedFeed;
 use records::retention::RetentionLimits;
+use records::stores::RecordStores;
 use records::submit::Ingress;
-use records::sync::RecordSync;
+use records::sync::{RecordSync, SyncMode};
 use records::{RecordsPart, recovery};
 use rest::bus::Events;
 use server::{Base, Node, Starting, bind};
-use store::{Disk, Records};
+use store::Disk;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
+use crate::connections::ValidatorConnections;
 use crate::signer::{Signer, ValidatorFaults};
 use crate::statements::{CHECKPOINT_FILE, StatementSigner};
-use crate::super_streams::{SuperStreams, ValidatorConnections, ValidatorView};
+use crate::super_streams::{SuperStreams, ValidatorView};
 use crate::{ValidatorPart, record_server};
 
 /// Maximum number of concurrent calls on a node's connection to a validator. Other validators request signatures for
@@ -65,16 +66,16 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
     let dialer = open_dialer(&base, folder)?;
     let directory_cache = DirectoryCache::open(dialer.clone(), &config.cluster_id, folder);
     let cluster = learn_cluster(&base, &dialer.known, &directory_cache).await?;
-    let store = Arc::new(open_records(&base, options.records, folder, &cluster).await?);
+    let stores = open_records(&base, options.records, folder, &cluster).await?;
     let feed = SealedFeed::default();
-    feed.publish([], store.complete_to()?);
+    feed.publish([], stores.current().complete_to()?);
 
     let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
     let engine = compiler::engine(options.compiler, cache)?;
     let (signer, persisting) = Signer::new(
         base.key.clone(),
         cluster.clone(),
-        Arc::clone(&store),
+        Arc::clone(stores.current()),
         engine.clone(),
         ValidatorConnections::new(dialer.clone()),
         options.faults,
@@ -84,11 +85,12 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
 
     let view = watch::Sender::new(ValidatorView::default());
     let supers = server::watch_supers(&dialer.known, Some(view.subscribe()), &base.tasks);
-    let startup = Startup { base: &base, folder, dialer, directory_cache, cluster, store, signer, view, supers };
-    let missing_records = Arc::new(Notify::new());
-    let records = startup.start_records(feed, Arc::clone(&missing_records));
+    let directory = (directory_cache.directory(), directory_cache.stale());
+    let sync = RecordSync::new(SyncMode::Validator, dialer.clone(), cluster.clone(), directory, stores, feed.clone());
+    let startup = Startup { base: &base, folder, dialer, directory_cache, cluster, sync, signer, view, supers };
+    let records = startup.start_records(feed);
     startup.start_statements(engine);
-    startup.connect_to_supers(missing_records);
+    startup.connect_to_supers();
     startup.serve(listener)?;
     startup.ask_to_join(grpc);
 
@@ -136,10 +138,12 @@ async fn open_records(
     disk: Option<Disk>,
     folder: Option<&Path>,
     cluster: &ClusterId,
-) -> anyhow::Result<Records> {
-    let Some(folder) = folder else { return Ok(Records::open(&disk.unwrap_or_else(Disk::memory), cluster.genesis)?) };
+) -> anyhow::Result<RecordStores> {
+    let Some(folder) = folder else {
+        return Ok(RecordStores::on_disk(&disk.unwrap_or_else(Disk::memory), cluster.genesis)?);
+    };
     base.startup_router.set_waiting_for("the validator is verifying its records");
-    let opened = archive::open(folder, cluster.genesis, RetentionLimits::of(&base.config.records)).await;
+    let opened = RecordStores::open(folder, cluster.genesis, RetentionLimits::of(&base.config.records)).await;
     opened.map_err(|error| disk_space::explain(error, folder))
 }
 
@@ -151,7 +155,7 @@ struct Startup<'a> {
     dialer: Dialer,
     directory_cache: DirectoryCache,
     cluster: ClusterId,
-    store: Arc<Records>,
+    sync: RecordSync,
     signer: Signer,
     view: watch::Sender<ValidatorView>,
     supers: watch::Receiver<Vec<PeerAddress>>,
@@ -159,38 +163,22 @@ struct Startup<'a> {
 
 impl Startup<'_> {
     /// Starts the tasks that forward new records, fetch missing ones and delete old ones.
-    fn start_records(&self, feed: SealedFeed, missing_records: Arc<Notify>) -> RecordsPart {
+    fn start_records(&self, feed: SealedFeed) -> RecordsPart {
         let Base { config, tasks, options, .. } = self.base;
         let (ingress, forwarding) = Ingress::new(self.dialer.clone(), self.supers.clone(), tasks.draining());
         tasks.spawn("forwarding records", infallible(forwarding));
         let folder = self.folder.map(Path::to_path_buf);
-        let recovering =
-            recovery::keep_open(Arc::clone(&self.store), folder, options.restart.clone(), tasks.draining());
+        let stores = self.sync.stores();
+        let recovering = recovery::keep_open(stores.clone(), folder, options.restart.clone(), tasks.draining());
         tasks.spawn("the disk of records", infallible(recovering));
-        let retention = RetentionLimits::of(&config.records);
-        let pruning = retention.run(Arc::clone(&self.store), feed.complete_to(), tasks.draining());
+        let pruning = RetentionLimits::of(&config.records).run(stores.clone(), tasks.draining());
         tasks.spawn("limiting stored records", infallible(pruning));
-        let sync = RecordSync {
-            dialer: self.dialer.clone(),
-            directory: self.directory_cache.directory(),
-            stale: self.directory_cache.stale(),
-            store: Arc::clone(&self.store),
-            feed: feed.clone(),
-            cluster: self.cluster.to_string(),
-            streams_all: true,
-            complete_until_ms: Arc::default(),
-            is_refused: watch::Sender::new(false),
-        };
-        // The batches that were sealed while this validator was offline are fetched at once.
-        missing_records.notify_one();
-        tasks.spawn("fetching missing batches", infallible(sync.clone().run(Some(missing_records), tasks.draining())));
+        tasks.spawn("fetching missing batches", infallible(self.sync.clone().run(tasks.draining())));
         RecordsPart {
             cluster: watch::channel(Some(self.cluster.clone())).1,
             ingress,
-            sync: watch::channel(Some(sync)).1,
-            store: watch::channel(Some(Arc::clone(&self.store))).1,
+            sync: watch::channel(Some(self.sync.clone())).1,
             open_failure: watch::channel(None).1,
-            archive: Archive::new(self.folder),
             feed,
             accepts_raw: config.records.raw_open,
             directory: self.directory_cache.directory(),
@@ -212,7 +200,7 @@ impl Startup<'_> {
     }
 
     /// Announces this node to the supers, refreshes their directory, and opens the streams on which batches arrive.
-    fn connect_to_supers(&self, missing_records: Arc<Notify>) {
+    fn connect_to_supers(&self) {
         let Base { config, tasks, rest_address, .. } = self.base;
         let info = announce::own_info(config.role, &config.name, *rest_address);
         let supers = self.supers.clone();
@@ -234,10 +222,10 @@ impl Startup<'_> {
             name: config.name.clone(),
             cluster: self.cluster.clone(),
             signer: self.signer.clone(),
-            store: Arc::clone(&self.store),
+            sync: self.sync.clone(),
+            folder: self.folder.map(Path::to_path_buf),
             supers: self.supers.clone(),
             stale: self.directory_cache.stale(),
-            missing_records,
             view: self.view.clone(),
             handshake_lock: Arc::default(),
         };
@@ -249,12 +237,11 @@ impl Startup<'_> {
         let Base { config, tasks, key, metrics, .. } = self.base;
         let gate = Gate::new(self.base.grpc_limits(), metrics.connections_refused.clone());
         let max_streams = usize::try_from(config.records.streams).unwrap_or(usize::MAX);
-        let (cluster, store) = (self.cluster.clone(), Arc::clone(&self.store));
+        let (cluster, sync) = (self.cluster.clone(), self.sync.clone());
         let (readers, checking) =
             crate::readers::Readers::new(self.dialer.clone(), &cluster, self.supers.clone(), &self.directory_cache);
         tasks.spawn_connection("checking readers", run_until(tasks.draining(), checking));
-        let service =
-            record_server::server(cluster, self.signer.clone(), readers, store, max_streams, tasks.draining());
+        let service = record_server::server(cluster, self.signer.clone(), readers, sync, max_streams, tasks.draining());
         let services = NodeServices::default().with(service).with_max_calls(KEEPER_CALLS);
         tasks.spawn("gRPC", infallible(services.serve(listener, gate, tls::server_config(key)?, tasks.draining())));
         Ok(())

@@ -2,31 +2,36 @@
 //! it has gathered as the collector. It has a stream to every super, so that a new leader can reach it at once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
-use futures_util::future::BoxFuture;
 use kernel::records::attempts::LostAttempts;
-use kernel::{ClusterId, FeatureLevel, NodeId, Signature};
+use kernel::{ClusterId, FeatureLevel, NodeId};
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
 use net::directory_cache::Supers;
 use net::retry::RetryDelay;
 use parking_lot::Mutex;
-use store::{Records, StoreError};
+use records::sync::RecordSync;
+use store::StoreError;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use wire::pb::intake_client::IntakeClient;
-use wire::pb::keeper_client::KeeperClient;
-use wire::records::{self, AttestRequest, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
+use wire::records::{
+    FromValidator, MESSAGE_BYTES, ToValidator, UnsealedBatch, ValidatorHello, read_super_message,
+    write_validator_message,
+};
 use wire::rejection::{RecordRejection, RejectionCode};
 
-use super::signer::{SignatureClient, SignatureError, Signer};
+use crate::reports::Reports;
+use crate::signer::Signer;
 
 /// The first wait between two attempts.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -58,68 +63,6 @@ enum StreamError {
     Store(#[from] StoreError),
     #[error("the store failed")]
     StorePanicked,
-}
-
-/// Connections to the other validators, one for each.
-#[derive(Clone)]
-pub struct ValidatorConnections {
-    dialer: Dialer,
-    channels: Arc<Mutex<BTreeMap<NodeId, (String, Channel)>>>,
-}
-
-impl ValidatorConnections {
-    /// Creates the pool. Connections are opened at their first use.
-    pub fn new(dialer: Dialer) -> Self {
-        Self { dialer, channels: Arc::default() }
-    }
-
-    async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, SignatureError> {
-        let known = self.channels.lock().get(&node).cloned();
-        if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
-            return Ok(channel);
-        }
-        let to = config::parse_address(address)
-            .map_err(|source| SignatureError::Address { address: address.to_owned(), source })?;
-        let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
-        let mut channels = self.channels.lock();
-        channels.insert(node, (address.to_owned(), channel.clone()));
-        Ok(channel)
-    }
-
-    fn forget(&self, node: &NodeId) {
-        self.channels.lock().remove(node);
-    }
-
-    async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Signature, SignatureError> {
-        // The connection may have broken since its last use. If so, reconnect and try again once.
-        for _ in 0..2 {
-            let mut client = KeeperClient::new(self.channel(node, &address).await?);
-            match client.attest(records::write_attest_request(&request)).await {
-                Ok(answer) => {
-                    let answer = records::read_attest_answer(answer.into_inner()).map_err(CallError::Malformed)?;
-                    return answer.map_err(SignatureError::Refused);
-                }
-                Err(status) => {
-                    self.forget(&node);
-                    if status.code() != tonic::Code::Unavailable && status.code() != tonic::Code::Unknown {
-                        return Err(CallError::Status(status).into());
-                    }
-                }
-            }
-        }
-        Err(SignatureError::Unreachable)
-    }
-}
-
-impl SignatureClient for ValidatorConnections {
-    fn request_signature(
-        &self,
-        node: NodeId,
-        address: String,
-        request: AttestRequest,
-    ) -> BoxFuture<'static, Result<Signature, SignatureError>> {
-        Box::pin(self.clone().attest(node, address, request))
-    }
 }
 
 /// The status of a validator, for the API and the demo.
@@ -184,14 +127,14 @@ pub struct SuperStreams {
     pub cluster: ClusterId,
     /// Evaluates and signs batches.
     pub signer: Signer,
-    /// Stores sealed batches, and the signature table: the roots that this validator has signed.
-    pub store: Arc<Records>,
+    /// Has the sealed batches and the signature table, and fetches missing batches from other validators.
+    pub sync: RecordSync,
+    /// The data folder; `None` if the validator stores nothing there.
+    pub folder: Option<PathBuf>,
     /// The supers to connect to.
     pub supers: Supers,
     /// Notified if the directory may be outdated.
     pub stale: Arc<Notify>,
-    /// Notified if records must be fetched from another validator.
-    pub missing_records: Arc<Notify>,
     /// The validator's status.
     pub view: watch::Sender<ValidatorView>,
     /// Allows one handshake at a time, because the first welcome decides which attempts a validator with a new signature
@@ -269,24 +212,25 @@ impl SuperStreams {
     async fn stream(&self, address: &str, channel: Channel, key: NodeId) -> Result<(), StreamError> {
         let _entry = ViewEntry { view: &self.view, address };
         let mut client = IntakeClient::new(channel)
-            .max_decoding_message_size(records::MESSAGE_BYTES)
-            .max_encoding_message_size(records::MESSAGE_BYTES);
+            .max_decoding_message_size(MESSAGE_BYTES)
+            .max_encoding_message_size(MESSAGE_BYTES);
         let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-        let send = |message: FromValidator| out.try_send(records::write_validator_message(&message)).is_ok();
+        let send = |message: FromValidator| out.try_send(write_validator_message(&message)).is_ok();
         // A super needs this index only when it becomes the leader, to send the later seals. So it is not sent with
         // each batch, but while the super does not lead.
         let complete_to = self.signer.feed().complete_to();
         let report_stored = || send(FromValidator::StoredUpTo(*complete_to.borrow()));
         let mut handshake = Some(self.handshake_lock.lock().await);
-        let known_lost = self.store.lost_attempts()?;
-        let stored_up_to = self.store.complete_to()?;
+        let stores = self.sync.stores();
+        let (known_lost, holdings) = (stores.current().lost_attempts()?, stores.holdings()?);
         send(FromValidator::Hello(ValidatorHello {
             cluster: self.cluster.to_string(),
             lost: known_lost.clone(),
-            stored_up_to,
+            stored_up_to: holdings.as_of,
             name: self.name.clone(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
             level: FeatureLevel::NEWEST,
+            holdings: Some(holdings.clone()),
         }));
         // The timeout matters, because the other streams wait for this handshake.
         let answer = timeout(HEARTBEAT_INTERVAL, client.sign(ReceiverStream::new(outbound)))
@@ -295,6 +239,9 @@ impl SuperStreams {
         let answer = answer.map_err(CallError::Status)?;
         self.dialer.known.time().update_from(answer.metadata());
         let mut inbound = answer.into_inner();
+        let (folder, cluster) = (self.folder.clone(), self.cluster.clone());
+        let reports = Reports { out: out.clone(), stores: stores.clone(), reported: holdings, folder, cluster };
+        let _reporting = AbortOnDropHandle::new(tokio::spawn(reports.run()));
         let (mut is_accepted, mut heartbeat_sent) = (false, false);
         // Whether this super is the leader, and the validators whose equivocation was reported to it.
         let (mut is_leader, mut reported) = (false, BTreeSet::new());
@@ -316,7 +263,7 @@ impl SuperStreams {
                     continue;
                 }
             };
-            match records::read_super_message(next).map_err(CallError::Malformed)? {
+            match read_super_message(next).map_err(CallError::Malformed)? {
                 ToValidator::Welcome { cluster, lost } => {
                     if cluster != self.cluster.to_string() {
                         return Err(StreamError::OtherCluster { theirs: cluster, ours: self.cluster.clone() });
@@ -360,35 +307,35 @@ impl SuperStreams {
                 }
                 ToValidator::Policy { digest, component, config } => {
                     let (signer, out) = (self.signer.clone(), out.clone());
-                    tokio::spawn(async move {
+                    self.signer.spawn(async move {
                         let error = signer.prepare(digest, component, config).await.err().map(|why| why.to_string());
                         if let Some(why) = &error {
                             tracing::error!(policy = %digest, why, "signing policy cannot run on this validator");
                         }
                         let readiness = FromValidator::PolicyReadiness { policy: digest, error };
-                        let _gone = out.send(records::write_validator_message(&readiness)).await;
+                        let _gone = out.send(write_validator_message(&readiness)).await;
                     });
                 }
                 ToValidator::Batch(batch, contents) => self.signer.judge(*batch, *contents),
                 ToValidator::BecomeCollector { batch, attempt } => {
                     let (signer, out) = (self.signer.clone(), out.clone());
-                    tokio::spawn(async move {
+                    self.signer.spawn(async move {
                         let result = match signer.gather(batch, attempt).await {
                             Ok(seal) => FromValidator::Seal(Box::new(seal)),
                             Err(reason) => {
                                 FromValidator::Unsealed(UnsealedBatch::new(batch, attempt, reason.to_string()))
                             }
                         };
-                        let _gone = out.send(records::write_validator_message(&result)).await;
+                        let _gone = out.send(write_validator_message(&result)).await;
                     });
                 }
                 ToValidator::Sealed(batch) => {
                     self.signer.detect_equivocation(&batch);
                     // Store the batch in the background. Batches that arrive meanwhile can then share its transaction.
-                    let (signer, missing_records) = (self.signer.clone(), Arc::clone(&self.missing_records));
-                    tokio::spawn(async move {
+                    let (signer, sync) = (self.signer.clone(), self.sync.clone());
+                    self.signer.spawn(async move {
                         if !signer.store_sealed(*batch).await {
-                            missing_records.notify_one();
+                            sync.report_gap();
                         }
                     });
                 }
@@ -407,7 +354,7 @@ impl SuperStreams {
     async fn handle_welcome(&self, reported: Option<&LostAttempts>, welcome: LostAttempts) -> Result<(), StreamError> {
         let lost = LostAttempts::after_welcome(reported, welcome);
         if reported != Some(&lost) {
-            let (store, row) = (Arc::clone(&self.store), lost.clone());
+            let (store, row) = (Arc::clone(self.sync.stores().current()), lost.clone());
             let stored = tokio::task::spawn_blocking(move || store.set_lost_attempts(&row));
             stored.await.map_err(|_| StreamError::StorePanicked)??;
             if lost.last_batch > 0 {

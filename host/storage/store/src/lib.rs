@@ -69,9 +69,7 @@ use kernel::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
 pub use read::{LineKey, MoveKey};
-pub use records::{
-    KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission,
-};
+pub use records::{KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SignPermission};
 use redb::Database;
 pub use replay::{KEYFRAME_ROUNDS, keyframe_is_due};
 pub use rows::checkpoint::{pack_checkpoint, unpack_checkpoint};

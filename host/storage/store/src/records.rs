@@ -4,11 +4,11 @@
 //! attempt) → root, in one write. An attestation therefore promises that the records are stored, and the row
 //! prevents the validator from signing a second root in the same attempt. Once a quorum has signed, [`Records::seal`]
 //! stores the batch with its certificate under the log index of its seal; its records stay where they are. Sealed
-//! batches are found by digest, by batch and by sequence number. They are streamed to other nodes in the order of their
-//! seals, and the oldest are deleted first.
+//! batches are found by digest and by batch, and records by a [`search`]. Batches are streamed to other nodes in the
+//! order of their seals, and the oldest are deleted first.
 //!
-//! Each sealed batch names the seal before it. The batches may arrive in any order; [`Records::complete_to`] is the
-//! last seal before the first gap.
+//! Each sealed batch names the seal before it. The batches may arrive in any order, and [`coverage`] tracks the gaps.
+//! Streams wait at [`Records::complete_to`], the last seal before the first gap that is not skipped.
 //!
 //! A call that changes something appends one [`frame`] to one of the [`segments`], and flushes once. The index is a
 //! [`view`] in memory, which a checkpoint commits now and then: see [`open_files`].
@@ -20,6 +20,7 @@
 //! Log indexes are not signed, so a batch may contradict stored ones. Such a batch is reported and not stored.
 
 mod change;
+mod coverage;
 mod frame;
 mod index;
 mod lookup;
@@ -27,8 +28,11 @@ mod migration;
 mod open_files;
 mod pending;
 mod prune;
+mod refused;
+mod reindex;
 pub(crate) mod rows;
 mod seal;
+mod search;
 mod segments;
 pub(crate) mod view;
 
@@ -39,7 +43,7 @@ pub(crate) use change::Change;
 pub(crate) use index::digest_prefix;
 use kernel::records::attempts::LostAttempts;
 use kernel::{Genesis, LogIndex};
-pub use lookup::{RecordTotals, SequencePosition};
+pub use lookup::RecordTotals;
 pub(crate) use open_files::OpenFiles;
 use parking_lot::{Mutex, RwLock};
 pub use pending::{PendingBatch, SignPermission};
@@ -75,6 +79,8 @@ pub struct Records {
     disk: Disk,
     genesis: Genesis,
     tuning: Tuning,
+    /// See [`Records::into_earlier`].
+    is_earlier: bool,
     /// `None` after a failed attempt to reopen the files.
     files: RwLock<Option<Arc<OpenFiles>>>,
     pub(crate) failure: Mutex<WriteFailure>,
@@ -103,10 +109,23 @@ impl Records {
             disk: disk.clone(),
             genesis,
             tuning,
+            is_earlier: false,
             files: RwLock::new(Some(Arc::new(open))),
             failure: Mutex::default(),
             writer: Mutex::default(),
         })
+    }
+
+    /// Marks the records as those of an earlier incarnation. No new batch follows there, so streams wait at no gap, and
+    /// pruning may delete the newest batch too.
+    #[must_use]
+    pub fn into_earlier(self) -> Self {
+        Self { is_earlier: true, ..self }
+    }
+
+    /// The cluster incarnation that the records belong to.
+    pub const fn genesis(&self) -> Genesis {
+        self.genesis
     }
 
     /// Verifies what opening a [large file](Disk::large_file) has not read. Call this after [`Records::shrink`].
@@ -186,8 +205,7 @@ impl Records {
         Ok(self.read(View::tally)?.complete)
     }
 
-    /// Skips gaps up to a log index, because no node has the missing batches any more, or because they are not needed.
-    /// Stored batches remain, and missing ones that still arrive are stored.
+    /// Lets streams pass the gaps up to a log index. They stay gaps, and missing batches that still arrive are stored.
     pub fn skip_to(&self, at: LogIndex) -> Result<(), StoreError> {
         self.change(|change| {
             change.tally.complete = change.tally.complete.max(at);

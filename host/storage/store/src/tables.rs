@@ -2,7 +2,7 @@
 //! a changed encoding gets a new table.
 //!
 //! Keys and values are `u64` or byte strings, so that they do not depend on the engine's own encodings. The only
-//! exception is `DIGESTS`. Numbers in byte strings are big-endian, so that keys sort by number. Where possible, keys
+//! exceptions are the `IndexTable`s. Numbers in byte strings are big-endian, so that keys sort by number. Where possible, keys
 //! sort by time, because inserts at the end of a table are cheap.
 
 use std::collections::BTreeSet;
@@ -15,6 +15,8 @@ use crate::error::{StoreError, disk_error};
 pub(crate) type U64Table = TableDefinition<'static, u64, &'static [u8]>;
 /// A table with byte strings as keys.
 pub(crate) type BytesTable = TableDefinition<'static, &'static [u8], &'static [u8]>;
+/// An index of records: the first 8 bytes of a key, a number of the record's batch, its position in the batch → nothing.
+pub(crate) type IndexTable = TableDefinition<'static, (u64, u64, u32), ()>;
 
 /// 0 → format and release; 1 → size of history in bytes.
 pub(crate) const ABOUT: U64Table = TableDefinition::new("01 about");
@@ -120,7 +122,7 @@ pub(crate) const LOG_META: U64Table = TableDefinition::new("41 log meta");
 
 // The index of users' records, which has `ABOUT` too.
 
-/// 0 → genesis of the cluster; 1 → totals; 2 → the batch up to which this validator must not sign.
+/// 0 → genesis of the cluster; 1 → totals; and other single values, whose keys `records/rows.rs` has.
 pub(crate) const RECORDS_META: U64Table = TableDefinition::new("50 records meta");
 /// Batch, attempt → the root that this validator signed, and a checksum.
 pub(crate) const SIGNED: BytesTable = TableDefinition::new("51 signed");
@@ -136,8 +138,8 @@ pub(crate) const SEALED_BY_BATCH: U64Table = TableDefinition::new("55 sealed of"
 pub(crate) const SEQUENCES: U64Table = TableDefinition::new("56 sequences");
 /// Sealed batch whose rows in `SIGNED` are still to be deleted → nothing.
 pub(crate) const EXPIRING_ROOTS: U64Table = TableDefinition::new("58 spent");
-/// The first 8 bytes of a record's digest, log index of its batch's seal, its position in the batch → nothing.
-pub(crate) const DIGESTS: TableDefinition<'_, (u64, u64, u32), ()> = TableDefinition::new("59 digests");
+/// By digest; a batch's number is the log index of its seal.
+pub(crate) const DIGESTS: IndexTable = TableDefinition::new("59 digests");
 /// Log index of a seal whose records may not all be in `DIGESTS` → the first 8 bytes of their digests, in order.
 pub(crate) const UNINDEXED: U64Table = TableDefinition::new("60 not indexed");
 /// Log index of the seal → `SealedLocation`.
@@ -148,6 +150,20 @@ pub(crate) const PENDING_LOCATIONS: U64Table = TableDefinition::new("62 pending 
 pub(crate) const SEGMENTS: U64Table = TableDefinition::new("63 segments");
 /// Number of a segment → the total length of its batches that are still stored. There is no row if that is 0.
 pub(crate) const SEGMENT_USE: U64Table = TableDefinition::new("64 segment use");
+/// By author; a batch's number is its first sequence number.
+pub(crate) const AUTHORS: IndexTable = TableDefinition::new("80 authors");
+/// As `UNINDEXED`, for `AUTHORS`.
+pub(crate) const UNINDEXED_AUTHORS: U64Table = TableDefinition::new("81 authors not indexed");
+/// By the digest of the body; a batch's number is its first sequence number.
+pub(crate) const BODIES: IndexTable = TableDefinition::new("82 body digests");
+/// As `UNINDEXED`, for `BODIES`.
+pub(crate) const UNINDEXED_BODIES: U64Table = TableDefinition::new("83 body digests not indexed");
+/// The first of consecutive sequence numbers that are stored → the last one.
+pub(crate) const STORED_RANGES: U64Table = TableDefinition::new("84 stored ranges");
+/// First sequence number of a batch that has an earlier time than the batch before it → nothing.
+pub(crate) const TIME_REWINDS: U64Table = TableDefinition::new("85 time rewinds");
+/// Log index of a seal whose refused bodies are still to be dropped → their bytes.
+pub(crate) const REFUSED_BODIES: U64Table = TableDefinition::new("86 refused bodies");
 
 /// The tables of a state with numbers as keys.
 const NUMBERED: [U64Table; 26] = [

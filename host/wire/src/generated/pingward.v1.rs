@@ -2985,6 +2985,9 @@ pub mod from_validator {
         pub last_lost_batch: u64,
         #[prost(bytes = "vec", optional, tag = "8")]
         pub open_attempts: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+        /// Which records the validator stores, in CBOR. Releases before level 9 send none.
+        #[prost(bytes = "vec", optional, tag = "9")]
+        pub holdings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Able {
@@ -2995,12 +2998,19 @@ pub mod from_validator {
         #[prost(string, optional, tag = "2")]
         pub why_not: ::core::option::Option<::prost::alloc::string::String>,
     }
+    /// At most one field is set. They are part of this message because older releases ignore an unknown field, but
+    /// reject an unknown message.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Alive {
-        /// The last batch that the validator could not seal as its collector. It is part of this message because older
-        /// releases ignore an unknown field, but reject an unknown message.
+        /// The last batch that the validator could not seal as its collector.
         #[prost(message, optional, tag = "1")]
         pub unsealed: ::core::option::Option<Unsealed>,
+        /// As in the hello, after a change.
+        #[prost(bytes = "vec", optional, tag = "2")]
+        pub holdings: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+        /// The last directory that the validator received in an earlier incarnation: a DSSE envelope in JSON.
+        #[prost(bytes = "vec", optional, tag = "3")]
+        pub earlier_directory: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unsealed {
@@ -3148,6 +3158,9 @@ pub struct AttestRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttestAnswer {
+    /// With a signature: the validator's signed time, in CBOR. Releases before level 9 send none.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub time: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(oneof = "attest_answer::What", tags = "1, 2")]
     pub what: ::core::option::Option<attest_answer::What>,
 }
@@ -3177,6 +3190,14 @@ pub struct FollowRequest {
     /// Log index up to which the caller has all sealed batches.
     #[prost(uint64, tag = "2")]
     pub after: u64,
+    /// Whether the caller accepts refused records without their bodies, and so gets them that way. If not, the validator
+    /// leaves out the batches whose refused bodies it no longer has.
+    #[prost(bool, tag = "3")]
+    pub takes_withheld: bool,
+    /// Ranges of records of any incarnation, in CBOR. If set, the stream has only their batches, the newest first, and
+    /// then ends.
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub wanted: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealedPart {
@@ -3192,10 +3213,11 @@ pub mod sealed_part {
         /// A sealed batch with its records.
         #[prost(bytes, tag = "1")]
         Batch(::prost::alloc::vec::Vec<u8>),
-        /// The validator has reached its limit of streams. Fetch single records instead.
+        /// The validator has reached its limit of streams, and too many nodes wait. Fetch single records instead.
         #[prost(message, tag = "2")]
         KeepNone(KeepNone),
-        /// Log index up to which all sealed batches were sent. Sent when no new batch was sealed for a while.
+        /// Log index up to which all sealed batches were sent. Sent when the stream has first caught up, and when no new
+        /// batch was sealed for a while.
         #[prost(uint64, tag = "3")]
         ToldTo(u64),
     }
@@ -3211,6 +3233,9 @@ pub struct FetchRequest {
     /// Maximum time to wait until the record is sealed, ms.
     #[prost(uint64, tag = "3")]
     pub wait_ms: u64,
+    /// As in `FollowRequest`. Only such a caller gets records of earlier incarnations.
+    #[prost(bool, tag = "4")]
+    pub takes_withheld: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchAnswer {
@@ -3229,6 +3254,33 @@ pub mod fetch_answer {
         #[prost(message, tag = "2")]
         Missing(Missing),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldingsRequest {
+    /// `id#genesis`.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldingsAnswer {
+    /// CBOR.
+    #[prost(bytes = "vec", tag = "1")]
+    pub holdings: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchRequest {
+    /// `id#genesis`.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// The incarnation, the filter, the position and the limit, in CBOR.
+    #[prost(bytes = "vec", tag = "2")]
+    pub query: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchAnswer {
+    /// The records with their proofs, in CBOR.
+    #[prost(bytes = "vec", tag = "1")]
+    pub page: ::prost::alloc::vec::Vec<u8>,
 }
 /// Generated client implementations.
 pub mod intake_client {
@@ -3763,7 +3815,7 @@ pub mod keeper_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Served by validators. In a closed network, `Follow` and `Fetch` fail with PERMISSION_DENIED for a key that is neither
+    /// Served by validators. In a closed network, all calls but `Attest` fail with PERMISSION_DENIED for a key that is neither
     /// a member nor a validator, and with UNAVAILABLE while no super answers `Readers`.
     #[derive(Debug, Clone)]
     pub struct KeeperClient<T> {
@@ -3856,7 +3908,8 @@ pub mod keeper_client {
             req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Keeper", "Attest"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams sealed batches in the order of their seals: first the stored ones, then each new one.
+        /// Streams sealed batches in the order of their seals: first the stored ones, then each new one. The validator
+        /// ends the stream if other nodes wait for their turn.
         pub async fn follow(
             &mut self,
             request: impl tonic::IntoRequest<super::FollowRequest>,
@@ -3899,6 +3952,49 @@ pub mod keeper_client {
             req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Keeper", "Fetch"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns which records of all incarnations the validator stores. Releases before level 9 lack this call and the next.
+        pub async fn holdings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HoldingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::HoldingsAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/pingward.v1.Keeper/Holdings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("pingward.v1.Keeper", "Holdings"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns a page of the records that match a filter, with their proofs.
+        pub async fn search(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/pingward.v1.Keeper/Search",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Keeper", "Search"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3926,7 +4022,8 @@ pub mod keeper_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams sealed batches in the order of their seals: first the stored ones, then each new one.
+        /// Streams sealed batches in the order of their seals: first the stored ones, then each new one. The validator
+        /// ends the stream if other nodes wait for their turn.
         async fn follow(
             &self,
             request: tonic::Request<super::FollowRequest>,
@@ -3936,8 +4033,18 @@ pub mod keeper_server {
             &self,
             request: tonic::Request<super::FetchRequest>,
         ) -> std::result::Result<tonic::Response<super::FetchAnswer>, tonic::Status>;
+        /// Returns which records of all incarnations the validator stores. Releases before level 9 lack this call and the next.
+        async fn holdings(
+            &self,
+            request: tonic::Request<super::HoldingsRequest>,
+        ) -> std::result::Result<tonic::Response<super::HoldingsAnswer>, tonic::Status>;
+        /// Returns a page of the records that match a filter, with their proofs.
+        async fn search(
+            &self,
+            request: tonic::Request<super::SearchRequest>,
+        ) -> std::result::Result<tonic::Response<super::SearchAnswer>, tonic::Status>;
     }
-    /// Served by validators. In a closed network, `Follow` and `Fetch` fail with PERMISSION_DENIED for a key that is neither
+    /// Served by validators. In a closed network, all calls but `Attest` fail with PERMISSION_DENIED for a key that is neither
     /// a member nor a validator, and with UNAVAILABLE while no super answers `Readers`.
     #[derive(Debug)]
     pub struct KeeperServer<T> {
@@ -4132,6 +4239,92 @@ pub mod keeper_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchSvc(inner);
+                        let codec = crate::codec::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/pingward.v1.Keeper/Holdings" => {
+                    #[allow(non_camel_case_types)]
+                    struct HoldingsSvc<T: Keeper>(pub Arc<T>);
+                    impl<T: Keeper> tonic::server::UnaryService<super::HoldingsRequest>
+                    for HoldingsSvc<T> {
+                        type Response = super::HoldingsAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HoldingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keeper>::holdings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HoldingsSvc(inner);
+                        let codec = crate::codec::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/pingward.v1.Keeper/Search" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchSvc<T: Keeper>(pub Arc<T>);
+                    impl<T: Keeper> tonic::server::UnaryService<super::SearchRequest>
+                    for SearchSvc<T> {
+                        type Response = super::SearchAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keeper>::search(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchSvc(inner);
                         let codec = crate::codec::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use kernel::base::limits::OPEN_BATCHES;
 use kernel::policies::decide::LimitSettings;
 use kernel::records::attempts::LostAttempts;
+use kernel::records::copies::Holdings;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, Validators};
 use kernel::{Digest, FeatureLevel, LogIndex};
 
-use super::{TEXT_BYTES, check_error, check_name, decode, encode, read_digest, read_rejection};
+use super::{
+    TEXT_BYTES, check_error, check_name, decode, encode, read_digest, read_holdings, read_rejection, write_holdings,
+};
 use crate::message::Malformed;
 use crate::pb;
 use crate::rejection::RecordRejection;
@@ -54,6 +57,10 @@ pub enum FromValidator {
     Unsealed(UnsealedBatch),
     /// Evidence that another validator signed two roots for one batch (equivocation).
     Evidence(Box<Evidence>),
+    /// Which records the validator stores.
+    Holdings(Holdings),
+    /// The last directory that the validator received in an earlier incarnation, as its super signed it.
+    EarlierDirectory(Vec<u8>),
 }
 
 /// The first message of a validator's stream.
@@ -71,6 +78,8 @@ pub struct ValidatorHello {
     pub software: String,
     /// The highest feature level that it supports. Releases before level 8 send 0.
     pub level: FeatureLevel,
+    /// Which records it stores. Releases before level 9 send none.
+    pub holdings: Option<Holdings>,
 }
 
 /// A message from a super to a validator.
@@ -143,16 +152,23 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
             name: hello.name.clone(),
             software: hello.software.clone(),
             level: hello.level.0,
+            holdings: hello.holdings.as_ref().map(write_holdings),
         }),
         FromValidator::StoredUpTo(at) => What::HeldTo(at.0),
         FromValidator::PolicyReadiness { policy, error } => {
             What::Able(Able { policy: policy.0.to_vec(), why_not: error.clone() })
         }
         FromValidator::Seal(seal) => What::Seal(encode(&**seal)),
-        FromValidator::Alive => What::Alive(Alive { unsealed: None }),
+        FromValidator::Alive => What::Alive(Alive::default()),
+        FromValidator::Holdings(holdings) => {
+            What::Alive(Alive { holdings: Some(write_holdings(holdings)), ..Alive::default() })
+        }
+        FromValidator::EarlierDirectory(envelope) => {
+            What::Alive(Alive { earlier_directory: Some(envelope.clone()), ..Alive::default() })
+        }
         FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason }) => {
             let unsealed = Unsealed { batch: *batch, attempt: *attempt, reason: reason.clone() };
-            What::Alive(Alive { unsealed: Some(unsealed) })
+            What::Alive(Alive { unsealed: Some(unsealed), ..Alive::default() })
         }
         FromValidator::Evidence(evidence) => What::Evidence(encode(&**evidence)),
     };
@@ -160,7 +176,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
 }
 
 pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, Malformed> {
-    use pb::from_validator::What;
+    use pb::from_validator::{Alive, What};
     Ok(match from.what.ok_or(Malformed("an empty message"))? {
         What::Hello(hello) => FromValidator::Hello(ValidatorHello {
             cluster: check_name(hello.cluster)?,
@@ -169,6 +185,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
             name: check_name(hello.name)?,
             software: check_name(hello.software)?,
             level: FeatureLevel(hello.level),
+            holdings: hello.holdings.as_deref().map(read_holdings).transpose()?,
         }),
         What::HeldTo(at) => FromValidator::StoredUpTo(LogIndex(at)),
         What::Able(able) => FromValidator::PolicyReadiness {
@@ -176,8 +193,10 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
             error: able.why_not.map(check_error).transpose()?,
         },
         What::Seal(seal) => FromValidator::Seal(Box::new(decode(&seal, "a certificate that cannot be read")?)),
-        What::Alive(pb::from_validator::Alive { unsealed: None }) => FromValidator::Alive,
-        What::Alive(pb::from_validator::Alive { unsealed: Some(unsealed) }) => {
+        What::Alive(Alive { holdings: Some(holdings), .. }) => FromValidator::Holdings(read_holdings(&holdings)?),
+        What::Alive(Alive { earlier_directory: Some(envelope), .. }) => FromValidator::EarlierDirectory(envelope),
+        What::Alive(Alive { unsealed: None, .. }) => FromValidator::Alive,
+        What::Alive(Alive { unsealed: Some(unsealed), .. }) => {
             let reason = check_error(unsealed.reason)?;
             FromValidator::Unsealed(UnsealedBatch { batch: unsealed.batch, attempt: unsealed.attempt, reason })
         }

@@ -22,6 +22,7 @@ async (digest) => {
   const [first, second] = record.certificate.signatures;
   tryValue(record.certificate, "signatures", [first, second]);
   tryValue(record.certificate, "signatures", [first, second, first]);
+  tryValue(record.certificate, "times", record.certificate.times.slice(0, 2));
   tryValue(keys.validators.sets.at(-1), "keys", [first.validator, second.validator, record.author]);
   return missed;
 }

@@ -4,7 +4,9 @@ use std::fmt::Debug;
 
 use kernel::checks::service::Service;
 use kernel::records::attempts::LostAttempts;
-use kernel::{Digest, LogIndex, ProtocolVersion, RoundId, Term};
+use kernel::records::copies::Holdings;
+use kernel::records::record_set::RecordSet;
+use kernel::{Digest, Genesis, LogIndex, ProtocolVersion, RoundId, Term};
 use prost::Message;
 use wire::message::{FromFollower, Hello, Ping, Pong, Role, SuperAddress, ToFollower, Welcome};
 use wire::records::{self, FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
@@ -108,6 +110,8 @@ fn fuzz_partial_reports() {
 fn fuzz_messages_of_validators() {
     let (cluster, policy) = (cluster().to_string(), Digest::of(b"policy"));
     let lost = LostAttempts { last_batch: 4, open: Some([(3, 1)].into()) };
+    let stored = RecordSet::of(Genesis([1; 16]), 3..=9);
+    let holdings = Holdings { stored, deleted: RecordSet::default(), as_of: LogIndex(9) };
     let hello = ValidatorHello {
         cluster: cluster.clone(),
         lost: Some(lost.clone()),
@@ -115,10 +119,13 @@ fn fuzz_messages_of_validators() {
         name: "one".into(),
         software: "0.6.0".into(),
         level: kernel::FeatureLevel::NEWEST,
+        holdings: Some(holdings.clone()),
     };
     let sent = [
         FromValidator::Hello(hello),
         FromValidator::StoredUpTo(LogIndex(300)),
+        FromValidator::Holdings(holdings),
+        FromValidator::EarlierDirectory(b"{}".to_vec()),
         FromValidator::PolicyReadiness { policy, error: Some("too large".into()) },
         FromValidator::Unsealed(UnsealedBatch::new(4, 1, "no quorum".into())),
     ];

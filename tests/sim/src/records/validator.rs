@@ -121,6 +121,7 @@ impl Cluster {
             set_version: own.set_version,
             codes: vec![SIGNED],
             signatures: signatures.collect(),
+            times: None,
         })
     }
 }

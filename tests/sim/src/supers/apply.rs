@@ -139,6 +139,7 @@ impl World {
             | Command::Evidence(_)
             | Command::ValidatorConnected(_)
             | Command::RenewAttempt(_)
+            | Command::AddRecordFacts(_)
             | Command::SpotChecks(_)
             | Command::RecordBackup(_)
             | Command::PolicyReadiness(_)

@@ -6,9 +6,9 @@ use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statemen
 use kernel::{LogIndex, Points, RoundId, Standing};
 use serde_json::Value;
 
-use super::{parse_exact, parse_signatures};
 use crate::client::printable;
 use crate::failure::Failure;
+use crate::records::saved::{parse_exact, parse_signatures};
 
 /// Whether a file begins with a statement, and not with a record.
 pub(super) fn is_statement(text: &str) -> bool {

@@ -5,7 +5,7 @@ use std::path::Path;
 use api::view::HistoryReach;
 use config::{Config, Role, Storage};
 use kernel::history_reach::Reach;
-use net::files::{DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER};
+use net::files::DAMAGED_EXTENSION;
 use store::{FileKind, Inspection, StoreError, inspect};
 
 use super::{Finding, history};
@@ -58,12 +58,14 @@ fn lost_file(state: Option<Inspection>, log: Option<Inspection>) -> Option<FileK
 fn check_records(folder: &Path) -> Vec<Finding> {
     let mut findings =
         Vec::from_iter(verify(&folder.join(FileKind::Records.name()), FileKind::Records).map(|file| file.0));
-    for damaged in [DAMAGED_RECORDS_FILE, DAMAGED_SEGMENTS_FOLDER].map(|name| folder.join(name)) {
-        if damaged.exists() {
-            let detail = format!("the node has moved damaged records to {}", damaged.display());
-            let hint = "check the disk; delete them when the node has its records again";
-            findings.push(Finding::warning(CHECK, detail, hint));
-        }
+    let mut paths: Vec<_> =
+        std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    for damaged in paths.iter().filter(|path| path.extension().is_some_and(|extension| extension == DAMAGED_EXTENSION))
+    {
+        let detail = format!("the node has moved damaged records to {}", damaged.display());
+        let hint = "check the disk; delete them when the node has its records again";
+        findings.push(Finding::warning(CHECK, detail, hint));
     }
     findings
 }

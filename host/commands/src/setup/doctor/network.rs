@@ -111,6 +111,10 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         Err(failure) => Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log"),
     }];
     findings.extend(status.own.as_ref().and_then(judge_member));
+    if let Some(why) = status.kept.as_ref().and_then(|kept| kept.records_incomplete.clone()) {
+        let hint = "the node copies them from the validators; `pingward validators list` shows whether those have them";
+        findings.push(Finding::warning("records", why, hint));
+    }
     // A super checks the service of the config on request, but in rounds the one that the node declares.
     if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
         let detail = "the running node declares another service than its config";

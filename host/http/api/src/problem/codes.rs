@@ -240,6 +240,13 @@ codes! {
         "a signature does not verify, or the two attestations do not conflict", "send the signatures unchanged, as the validators made them";
     UnknownValidator "unknown_validator" 404 "there is no such validator",
         "the key is not in the set", "`pingward validators list` shows the set";
+    NotImported "not_imported" 409 "the records cannot be imported",
+        "a certificate does not verify, or the records do not belong to this cluster",
+        "use an unchanged export of `pingward record watch --after 0 --once --output json`";
+    LastCopy "last_copy" 409 "the validator has the last copy of records",
+        "no other connected validator stores some sealed records that this one has, or may have",
+        "add or start another validator, and wait until `pingward validators list` shows that it lacks none; \
+         --force removes the validator at once, and gives up these copies";
     UnknownNode "unknown_node" 404 "there is no such node",
         "no node has this key", "check the key or name; `pingward nodes` lists all nodes";
     UnknownAccount "unknown_account" 404 "there is no such account",

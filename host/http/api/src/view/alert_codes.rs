@@ -72,6 +72,7 @@ alert_codes! {
     PoolOld = "pool_old", Cluster;
     ValidatorsMissing = "validators_missing", Cluster;
     BatchStuck = "batch_stuck", Cluster;
+    RecordsFewCopies = "records_few_copies", Cluster;
     StatementRefused = "statement_refused", Cluster;
     StatementUnchecked = "statement_unchecked", Cluster;
     HistoryShort = "history_short", EachSuper;

@@ -8,9 +8,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use kernel::records::certificate::{Certificate, Proof};
+use kernel::records::record::Record;
+use kernel::records::record_set::RecordSet;
+use kernel::records::times::SignedTime;
 use wire::records::RecordWithProof;
 
 use super::SinceView;
+use crate::directory::parse_genesis;
 
 /// A record with its certificate.
 // Files of later releases may have more fields, so unknown ones are ignored. Every field that can be null must be present
@@ -31,12 +35,12 @@ pub struct RecordView {
     /// Why the record is not sealed yet: which signatures are missing. Only the leader knows the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsealed_reason: Option<String>,
-    /// Time at which the record was ordered, ms since 1970.
+    /// Time at which the record was ordered, ms since 1970. It is proven only if the certificate has `times`.
     pub ordered_ms: u64,
     /// The JSON line that the author signed together with the body; null if it is not stored here.
     #[serde(deserialize_with = "Option::deserialize")]
     pub header: Option<String>,
-    /// The body in base64; null if it is not stored here.
+    /// The body in base64; null if it is not stored here. Only validators have the body of a refused record, for an hour.
     #[serde(deserialize_with = "Option::deserialize")]
     pub body: Option<String>,
     /// The author's signature over header, newline and body, in base64; null if the node that accepted the record
@@ -77,6 +81,65 @@ pub struct CertificateView {
     pub path: Vec<String>,
     /// The signatures of a quorum.
     pub signatures: Vec<SignatureView>,
+    /// When a quorum saw the record. Absent if supers or validators of a release before 0.10.0 sealed it, or if such a
+    /// node has stored it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub times: Vec<SignedTimeView>,
+}
+
+/// A validator's signature of a batch's `ordered_ms`, and of its own time.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SignedTimeView {
+    /// Public key of the validator.
+    pub validator: String,
+    /// The time of the validator's own clock when it signed, ms since 1970.
+    pub seen_ms: u64,
+    /// The signature: 64 bytes in base64.
+    pub signature: String,
+}
+
+impl SignedTimeView {
+    fn of(time: &SignedTime) -> Self {
+        let signature = STANDARD.encode(time.signature.0);
+        Self { validator: time.validator.to_string(), seen_ms: time.seen_ms, signature }
+    }
+}
+
+/// Records with consecutive sequence numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecordRange {
+    /// Genesis of the cluster incarnation that sealed them.
+    pub genesis: String,
+    /// The first sequence number.
+    pub first: u64,
+    /// The last sequence number.
+    pub last: u64,
+}
+
+impl RecordRange {
+    /// Converts a set.
+    pub fn all_of(set: &RecordSet) -> Vec<Self> {
+        let ranges = set.ranges();
+        ranges
+            .map(|(genesis, range)| Self { genesis: genesis.to_string(), first: *range.start(), last: *range.end() })
+            .collect()
+    }
+
+    /// Converts ranges to a set. Leaves out those whose genesis cannot be read.
+    pub fn to_set(ranges: &[Self]) -> RecordSet {
+        ranges.iter().filter_map(|range| Some((parse_genesis(&range.genesis)?, range.first..=range.last))).collect()
+    }
+}
+
+/// The result of an import, in numbers of records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ImportedRecords {
+    /// The node has verified and stored them.
+    pub imported: u64,
+    /// The node had them already.
+    pub already_stored: u64,
+    /// They are not stored, because the node has deleted newer ones by `records.keep_bytes` or `records.keep_days`.
+    pub beyond_limits: u64,
 }
 
 /// A validator's signature of a batch or a statement.
@@ -91,7 +154,7 @@ pub struct SignatureView {
 impl CertificateView {
     /// Converts a proof.
     pub fn of(proof: &Proof) -> Self {
-        let Certificate { attestation, signatures } = &proof.certificate;
+        let Certificate { attestation, signatures, times } = &proof.certificate;
         Self {
             cluster: attestation.cluster.to_string(),
             batch: attestation.batch,
@@ -112,6 +175,7 @@ impl CertificateView {
                     signature: STANDARD.encode(signature.0),
                 })
                 .collect(),
+            times: times.iter().flat_map(|times| &times.signers).map(SignedTimeView::of).collect(),
         }
     }
 }
@@ -119,24 +183,34 @@ impl CertificateView {
 impl RecordView {
     /// Converts a record with its proof.
     pub fn of(sealed: &RecordWithProof) -> Self {
-        let record = &sealed.record;
+        let whole = sealed.record.whole();
         Self {
-            digest: record.digest().to_string(),
-            author: record.author.to_string(),
+            digest: sealed.record.digest().to_string(),
+            author: sealed.record.author().to_string(),
             sequence: sealed.proof.sequence(),
             state: sealed.proof.verdict.name().into(),
             batch: None,
             unsealed_reason: None,
             ordered_ms: sealed.ordered_ms,
-            header: record.header().map(|line| String::from_utf8_lossy(line).into_owned()),
-            body: Some(STANDARD.encode(record.body())),
-            signature: record.signature.map(|signature| STANDARD.encode(signature.0)),
+            header: whole.and_then(header_text),
+            body: whole.map(|record| STANDARD.encode(record.body())),
+            signature: whole.and_then(signature_text),
             certificate: Some(CertificateView::of(&sealed.proof)),
         }
     }
 }
 
-/// An accepted record.
+/// The field `header` of a record.
+pub fn header_text(record: &Record) -> Option<String> {
+    record.header().map(|line| String::from_utf8_lossy(line).into_owned())
+}
+
+/// The field `signature` of a record.
+pub fn signature_text(record: &Record) -> Option<String> {
+    record.signature.map(|signature| STANDARD.encode(signature.0))
+}
+
+/// An accepted record. Once it has a certificate, `pingward verify` checks this receipt together with the body.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Submitted {
     /// Digest that identifies the record: `sha256:` and 64 hex digits.
@@ -151,14 +225,29 @@ pub struct Submitted {
     pub certificate: Option<CertificateView>,
     /// Always null: the fee does not limit how long the record is stored.
     pub expires_ms: Option<u64>,
+    /// The author's public key.
+    #[serde(default)]
+    pub author: Option<String>,
+    /// The JSON line that the author signed together with the body.
+    #[serde(default)]
+    pub header: Option<String>,
+    /// The author's signature, in base64; null if the node that accepted the record authored it.
+    #[serde(default)]
+    pub signature: Option<String>,
+    /// Time at which the record was ordered, ms since 1970; null until the record is sealed.
+    #[serde(default)]
+    pub ordered_ms: Option<u64>,
 }
 
 /// A page of sealed records.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RecordsPage {
-    /// The records, ordered by sequence number. Missing numbers belong to batches that are not sealed or not stored
-    /// here.
+    /// The records, ordered by cluster incarnation and then by sequence number.
     pub records: Vec<RecordView>,
+    /// `false` if sealed records that belong on this page may be missing, because this node does not have them.
+    /// Releases before 0.10.0 do not send it.
+    #[serde(default)]
+    pub complete: Option<bool>,
     /// Value of `after` for the next page; null on the last one.
     pub next: Option<String>,
     /// Value of `before` for the previous page, which has older records; absent on the oldest one.

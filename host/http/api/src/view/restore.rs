@@ -43,7 +43,7 @@ pub struct ChangesAfterBackup {
     /// About points: `payouts`, `returns`, `points`, `compensations`, `claims`, `deductions` or `wallets`. About members:
     /// `joins`, `removals`, `retirements`, `admissions`, `expulsions`, `key_replacements`, `owners_and_addresses`,
     /// `maintenance`, `endpoints`, `lists`, `labels`, `classes`, `bans` or `objections`. About the cluster: `approvers`, `requests`, `settings`,
-    /// `policies`, `supers`, `validators`, `operators`, `tokens`, `records`, `unconfirmed_restores` or `conflicts`.
+    /// `policies`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `unconfirmed_restores` or `conflicts`.
     pub kind: Cow<'static, str>,
     /// Number of changes.
     pub count: u32,

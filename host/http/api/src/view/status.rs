@@ -231,11 +231,18 @@ impl ForgeryView {
 /// The records on a follower or validator.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RecordsStatus {
-    /// Number of records stored here; null if the node stores none.
+    /// Number of records stored here, of all cluster incarnations; null if the node stores none.
     pub records_kept: Option<u64>,
+    /// Number of sealed records that this node knows that it lacks, apart from those beyond its limits; null if the
+    /// node stores none.
+    #[serde(default)]
+    pub records_missing: Option<u64>,
+    /// Why this node may not have all sealed records within its limits; null if it has them, or stores none.
+    #[serde(default)]
+    pub records_incomplete: Option<String>,
     /// Disk space that the stored records use, bytes.
     pub records_bytes: Option<u64>,
-    /// The highest stored sequence number.
+    /// The highest stored sequence number of the current incarnation.
     pub last_sequence: Option<u64>,
     /// Log index up to which all sealed records are stored.
     pub complete_to: Option<u64>,

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::RecordRange;
+
 /// The set of validators, and the state of the records.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValidatorsView {
@@ -28,6 +30,25 @@ pub struct ValidatorsView {
     #[serde(default)]
     #[schema(required = true)]
     pub unsealed: Vec<UnsealedView>,
+    /// The copies that the validators have of the sealed records. Releases before 0.10.0 do not send it.
+    #[serde(default)]
+    pub copies: Option<CopiesView>,
+}
+
+/// The copies of the sealed records of all cluster incarnations.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CopiesView {
+    /// Number of sealed records.
+    pub sealed: u64,
+    /// Number of validators that should store each record.
+    pub wanted: usize,
+    /// Number of records that have a copy, but fewer than wanted.
+    pub scarce: u64,
+    /// Number of records that no validator stores. Those that validators have deleted by their limits do not count,
+    /// nor those whose loss an admin has accepted.
+    pub lost: u64,
+    /// The lost records.
+    pub lost_ranges: Vec<RecordRange>,
 }
 
 /// Why a batch is not sealed yet.
@@ -52,4 +73,11 @@ pub struct ValidatorView {
     pub address: String,
     /// Whether it is connected to this super.
     pub connected: bool,
+    /// Number of sealed records that it stores, by its last report. Null if it has not connected since this super
+    /// started, or if its release does not report that.
+    #[serde(default)]
+    pub records_stored: Option<u64>,
+    /// Number of sealed records that it lacks, apart from those beyond its limits; null as above.
+    #[serde(default)]
+    pub records_missing: Option<u64>,
 }

@@ -3,19 +3,23 @@
 use api::envelope::from_base64;
 use api::problem::{Code, Problem};
 use api::request::{AddValidator, Reason, RetryBody};
-use api::view::{Changed, UnsealedView, ValidatorView, ValidatorsView};
+use api::view::{Changed, CopiesView, RecordRange, UnsealedView, ValidatorView, ValidatorsView};
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::base::format::pluralize;
+use kernel::operator::idempotency::request_digest;
+use kernel::records::copies::Copies;
+use kernel::records::record_set::RecordSet;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use kernel::{Command, NodeId, Operation, Reply};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
 use serde::Deserialize;
 use supernode::records::hub::CollectorFailure;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
 use crate::conditions::{ChangeAuthor, Tagged};
-use crate::operate::{apply_change, unexpected_reply};
+use crate::operate::{apply_change, require_text, unexpected_reply};
 use crate::path::PathParam;
 use crate::response::ChangeResponse;
 
@@ -25,12 +29,12 @@ pub async fn validators(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<ValidatorsView>, Problem> {
-    let (streams, stuck, unsealed) = {
-        let hub = &app.part.hub;
-        (hub.streams(), hub.stuck(), hub.unsealed())
-    };
+    let hub = &app.part.hub;
+    let (streams, stuck, unsealed, count_copies) = (hub.streams(), hub.stuck(), hub.unsealed(), hub.copy_counter());
     let freshness = app.await_freshness(query.level()).await?;
     let read = app.read(freshness, move |state| {
+        let copies = count_copies(state);
+        let lost = copies.lost();
         let set = &state.validators.set;
         let counters = &state.meta.records;
         let view = ValidatorsView {
@@ -39,11 +43,14 @@ pub async fn validators(
             tolerates: set.len() - state.quorum(),
             validators: set
                 .iter()
-                .map(|validator| ValidatorView {
+                .map(|validator| (validator, copies.counts_of(&validator.node)))
+                .map(|(validator, counts)| ValidatorView {
                     node: validator.node.to_string(),
                     name: api::view::non_empty(&validator.name),
                     address: validator.address.clone(),
                     connected: streams.contains(&validator.node),
+                    records_stored: counts.map(|counts| counts.stored),
+                    records_missing: counts.map(|counts| counts.missing),
                 })
                 .collect(),
             last_sequence: counters.sequence,
@@ -59,6 +66,13 @@ pub async fn validators(
                     reason,
                 })
                 .collect(),
+            copies: Some(CopiesView {
+                sealed: copies.sealed(),
+                wanted: copies.wanted(),
+                scarce: copies.scarce().len(),
+                lost: lost.len(),
+                lost_ranges: RecordRange::all_of(&lost),
+            }),
         };
         (Some(state.validators_tag()), view)
     });
@@ -86,19 +100,72 @@ pub async fn add(
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
 }
 
+/// Parameters of a validator's removal.
+#[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct RemoveQuery {
+    /// Remove it even if it has the last copy of sealed records.
+    #[serde(default)]
+    pub force: bool,
+}
+
 /// Removes a validator from the set.
 ///
-/// The new set signs all batches that are not sealed yet.
+/// The new set signs all batches that are not sealed yet. Unless it is forced, the removal is refused if the validator
+/// has, or may have, sealed records that no other connected validator stores.
 #[utoipa::path(delete, path = "/v1/validators/{node}", operation_id = "remove_validator", tag = "records", request_body = Reason,
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits")),
-    responses((status = 200, body = Changed), (status = 404, description = "unknown_validator")))]
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), RemoveQuery),
+    responses((status = 200, body = Changed), (status = 404, description = "unknown_validator"), (status = 409, description = "last_copy")))]
 pub async fn remove(
-    by: ChangeAuthor,
+    mut by: ChangeAuthor,
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
+    QueryParams(query): QueryParams<RemoveQuery>,
     Body(body): Body<Reason>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
+    if !query.force {
+        let freshness = app.await_linearizable().await?;
+        let (count_copies, key) = (app.part.hub.copy_counter(), by.key);
+        let read = app.read(freshness, move |state| {
+            // A repeated request gets its first answer.
+            if key.is_none_or(|key| state.answered_request(&key).is_none()) {
+                refuse_last_copy(state, &count_copies(state), &node)?;
+            }
+            Ok::<_, Problem>(state.validators_tag())
+        });
+        // Two removals at the same time must not each rely on the other's validator.
+        by.if_match.set_if_empty(read.await?.body?);
+    }
     apply_change(&app, by, body.reason, Operation::RemoveValidator(node)).await
+}
+
+fn refuse_last_copy(state: &kernel::State, copies: &Copies, node: &NodeId) -> Result<(), Problem> {
+    let count = copies.last_copies(node).len();
+    let Some(validator) = state.validators.get(node).filter(|_| count > 0) else { return Ok(()) };
+    let verb = if copies.counts_of(node).is_some() { "stores" } else { "may store" };
+    let (name, records) = (validator.display_name(), pluralize(&count, "sealed record", "sealed records"));
+    let detail = format!("{name} {verb} {records} that no other connected validator is known to have");
+    Err(Problem::new(Code::LastCopy, detail).with("records", count))
+}
+
+/// Accepts the loss of the sealed records that no validator stores.
+///
+/// They then raise no alert, and nodes stop looking for them. They can still be imported. `changed` is their number.
+#[utoipa::path(post, path = "/v1/records/accept-loss", tag = "records", request_body = Reason,
+    responses((status = 200, body = Changed)))]
+pub async fn accept_loss(
+    mut by: ChangeAuthor,
+    State(app): State<App>,
+    Body(body): Body<Reason>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    require_text("reason", &body.reason)?;
+    let freshness = app.await_linearizable().await?;
+    let count_copies = app.part.hub.copy_counter();
+    let lost = app.read(freshness, move |state| count_copies(state).lost()).await?.body;
+    // A repeated request finds other records lost, and is still the same request.
+    by.request = Some(request_digest(&Operation::AcceptLoss(RecordSet::default()), &body.reason));
+    apply_change(&app, by, body.reason, Operation::AcceptLoss(lost)).await
 }
 
 /// Starts another attempt at one unsealed batch or at all of them, under the active signing policy.

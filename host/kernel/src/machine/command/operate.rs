@@ -16,6 +16,7 @@ use crate::operator::names::OperatorRole;
 use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
 use crate::policies::decide::Slot;
+use crate::records::record_set::RecordSet;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
 use crate::supers::permits::{Applicant, TrustedRole};
@@ -239,6 +240,9 @@ pub enum Operation {
     /// Does the same for every unsealed batch.
     #[n(140)]
     RetryBatches,
+    /// Accepts that no validator has these records.
+    #[n(141)]
+    AcceptLoss(#[n(0)] RecordSet),
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
     #[n(18)]

@@ -36,6 +36,7 @@ impl Command {
             Self::AdjustTime(_) => "adjust_time",
             Self::SpotChecks(_) => "spot_checks",
             Self::RenewAttempt(_) => "renew_attempt",
+            Self::AddRecordFacts(_) => "add_record_facts",
             Self::RecordBackup(_) => "record_backup",
             Self::OperateOnce(_) => "operate_once",
         }
@@ -56,6 +57,7 @@ impl Command {
             Self::SpotChecks(_) => Rule::SpotChecks,
             Self::RecordBackup(_) => Rule::BackupTime,
             Self::RenewAttempt(_) => Rule::AttemptRenewal,
+            Self::AddRecordFacts(_) => Rule::KeptRecords,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -162,6 +164,7 @@ impl Command {
             | Self::RaiseLevel(_)
             | Self::RecordBackup(_)
             | Self::RenewAttempt(_)
+            | Self::AddRecordFacts(_)
             | Self::AdjustTime(_) => return,
         };
         *via = Some(node);
@@ -213,6 +216,7 @@ impl Command {
             | Self::SealStatement(_)
             | Self::ValidatorConnected(_)
             | Self::RenewAttempt(_)
+            | Self::AddRecordFacts(_)
             | Self::PolicyReadiness(_) => {
                 return;
             }

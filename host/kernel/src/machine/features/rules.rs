@@ -308,6 +308,12 @@ rules! {
     BackupTime = 8,
     /// A restore merges the balances of all members. See [`branches`](crate::supers::restore::branches).
     RestoreBranches = 8,
+
+    // Release 0.10.0
+    /// A seal has the [`times`](crate::records::times) that its validators have signed.
+    SignedTimes = 9,
+    /// No set of validators is dropped, and the state remembers [`past`](crate::records::past) records.
+    KeptRecords = 9,
 }
 
 #[cfg(test)]

@@ -155,6 +155,9 @@ pub enum ChangeSubject {
     /// An operator retried all unsealed batches, with their number.
     #[n(40)]
     BatchesRetried(#[n(0)] u64),
+    /// An admin accepted the loss of records. The new value is their number.
+    #[n(41)]
+    RecordLoss,
     /// A super proposed a forged command of this kind.
     #[n(27)]
     Forgery(#[n(0)] String, #[n(1)] NodeId),
@@ -243,6 +246,7 @@ impl fmt::Display for ChangeSubject {
             Self::TrustedPresence => f.write_str("trusted presence"),
             Self::BatchRetried { batch, attempt } => write!(f, "records of batch {batch}, attempt {attempt}"),
             Self::BatchesRetried(count) => write!(f, "records of all unsealed batches ({count})"),
+            Self::RecordLoss => f.write_str("lost records"),
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),

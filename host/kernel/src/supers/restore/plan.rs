@@ -26,7 +26,7 @@ use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::{Join, NodeId, Operation, Points, SettingChange, Settings, State};
+use crate::{Join, NodeId, Operation, Points, Rule, SettingChange, Settings, State};
 
 /// The settings that are applied again. They keep data private, which cannot wait for an admin.
 const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
@@ -69,10 +69,13 @@ impl State {
         let (before_payouts, after_payouts): (&[Phase], &[Phase]) = if later.includes(backup) {
             (
                 &[begin, changed_keys, changed_lists, new_members, changed_owners, changed_rules],
-                &[claims, compensation_keys, changed_members, removals],
+                &[claims, compensation_keys, changed_members, removals, signers],
             )
         } else {
-            (&[changed_keys, missing_rows, new_members, missing_owners, stricter_rules], &[claims, compensation_keys])
+            (
+                &[changed_keys, missing_rows, new_members, missing_owners, stricter_rules],
+                &[claims, compensation_keys, signers],
+            )
         };
         for phase in before_payouts {
             let steps = phase(self, &later);
@@ -401,4 +404,10 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
         steps.push(Recovery::Removal(*node));
     }
     steps
+}
+
+/// The records stay on the nodes that store them, but only these sets prove them.
+fn signers(now: &State, later: &State) -> Vec<Recovery> {
+    let facts = now.new_record_facts(later.record_facts()).filter(|_| now.has(Rule::KeptRecords));
+    facts.map(Recovery::Records).into_iter().collect()
 }

@@ -29,6 +29,7 @@ use crate::points::compensate::PaidKey;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
+use crate::records::past::RecordFacts;
 use crate::{
     ChangeSubject, ClusterEvent, Effects, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, Rule,
     SettingChange, State,
@@ -104,6 +105,9 @@ pub enum Recovery {
     /// Stored for the next restore.
     #[n(25)]
     Corrections(#[n(0)] Corrections),
+    /// The sets of validators that followed the backup, and the records that they sealed.
+    #[n(26)]
+    Records(#[n(0)] RecordFacts),
 }
 
 /// The claims of a member since the backup, as one.
@@ -126,6 +130,7 @@ impl Recovery {
     fn difference(&self, now_ms: u64) -> Option<Difference> {
         Some(match self {
             Self::Begin(..) | Self::Lost(_) | Self::Branch(_) | Self::Corrections(_) => return None,
+            Self::Records(facts) => Difference::applied(Subject::Signers, facts.sets.last()?.genesis, ""),
             Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
             Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
                 Difference::applied(Subject::KeyReplacements, old, format!("by {by}"))
@@ -232,6 +237,7 @@ impl State {
             Recovery::CompensationKey(paid) => self.meta.compensated.add(*paid),
             Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
             Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
+            Recovery::Records(facts) => return self.add_record_facts(facts, fx).is_ok(),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

@@ -93,6 +93,9 @@ crate::named_enum! {
         Supers = "supers",
         #[n(25)]
         Validators = "validators",
+        /// The sets of validators that the incarnation with this genesis had after the backup.
+        #[n(32)]
+        Signers = "signers",
         #[n(26)]
         Operators = "operators",
         /// Join tokens and invitations.

@@ -8,14 +8,14 @@ use kernel::{ClusterId, Genesis, LogIndex};
 use net::dial::Dialer;
 use net::directory_cache::{DirectoryCache, REFRESH_INTERVAL};
 use net::tasks::infallible;
-use records::archive::Archive;
 use records::feed::SealedFeed;
 use records::retention::RetentionLimits;
+use records::stores::{self, RecordStores};
 use records::submit::Ingress;
-use records::sync::RecordSync;
-use records::{RecordsPart, archive, recovery};
+use records::sync::{RecordSync, SyncMode};
+use records::{RecordsPart, recovery};
 use server::{Base, watch_supers};
-use store::{Disk, Records, StoreError};
+use store::{Disk, StoreError};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,8 @@ const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// If opening the stored records takes longer, the node reports that it cannot serve them yet.
 const SLOW_OPEN: Duration = Duration::from_secs(2);
 
-/// Starts the tasks for records. The node stores records only after a super has reported that there are validators.
+/// Starts the tasks for records. The node opens its stores once a super has reported that there are validators, or at
+/// once if it has stored records before.
 pub(super) fn start_records(
     base: &Base,
     given_disk: Option<Disk>,
@@ -52,57 +53,46 @@ pub(super) fn start_records(
     tasks.spawn("the set of validators", infallible(following));
     let (cluster_tx, cluster) = watch::channel(None);
     let (sync_tx, sync) = watch::channel(None);
-    let (store_tx, store) = watch::channel(None);
     let (open_failure_tx, open_failure) = watch::channel(None);
     let feed = SealedFeed::default();
     let part = RecordsPart {
         cluster,
         ingress,
         sync,
-        store,
         open_failure,
-        archive: Archive::new(folder),
         feed: feed.clone(),
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
         has_no_validators,
         keys: Arc::default(),
     };
+    // Its records may be the last copy, so they must be readable without a super, and after a restore.
+    let stored_for = dialer.known.cluster().filter(|_| folder.is_some_and(stores::has_files));
     let folder = folder.map(Path::to_path_buf);
     let (records_folder, restart) = (folder.clone(), base.options.restart.clone());
     let (stores_all, retention) = (config.records.keep, RetentionLimits::of(&config.records));
     let (directory, stale, spawner) = (directory_cache.directory(), directory_cache.stale(), tasks.clone());
     tasks.spawn("storing records", async move {
-        let Some(cluster_id) = wait_for_validators(follower_view, &draining).await else { return anyhow::Ok(()) };
-        is_needed_tx.send_replace(true);
-        let given = if stores_all { given_disk } else { Some(Disk::memory()) };
-        let opened = open_records(given, folder.as_deref(), cluster_id.genesis, retention, &open_failure_tx);
-        let Some((store, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
-        let store = Arc::new(store);
-        feed.publish([], complete_to);
-        let record_sync = RecordSync {
-            dialer,
-            directory,
-            stale,
-            store: Arc::clone(&store),
-            feed: feed.clone(),
-            cluster: cluster_id.to_string(),
-            streams_all: stores_all,
-            complete_until_ms: Arc::default(),
-            is_refused: watch::Sender::new(false),
+        let cluster_id = match stored_for {
+            Some(cluster_id) => Some(cluster_id),
+            None => wait_for_validators(follower_view, &draining).await,
         };
-        spawner.spawn(
-            "the disk of records",
-            infallible(recovery::keep_open(Arc::clone(&store), records_folder, restart, draining.clone())),
-        );
-        let pruning = retention.run(Arc::clone(&store), feed.complete_to(), draining.clone());
-        spawner.spawn("limiting stored records", infallible(pruning));
-        store_tx.send_replace(Some(store));
+        let Some(cluster_id) = cluster_id else { return anyhow::Ok(()) };
+        is_needed_tx.send_replace(true);
+        let (mode, given) =
+            if stores_all { (SyncMode::Follower, given_disk) } else { (SyncMode::OnRequest, Some(Disk::memory())) };
+        let opened = open_records(given, folder.as_deref(), cluster_id.genesis, retention, &open_failure_tx);
+        let Some((stores, complete_to)) = draining.run_until_cancelled(opened).await else { return Ok(()) };
+        feed.publish([], complete_to);
+        let record_sync = RecordSync::new(mode, dialer, cluster_id.clone(), (directory, stale), stores.clone(), feed);
         sync_tx.send_replace(Some(record_sync.clone()));
         cluster_tx.send_replace(Some(cluster_id));
         open_failure_tx.send_replace(None);
         if stores_all {
-            spawner.spawn("following records", infallible(record_sync.run(None, draining.clone())));
+            let recovering = recovery::keep_open(stores.clone(), records_folder, restart, draining.clone());
+            spawner.spawn("the disk of records", infallible(recovering));
+            spawner.spawn("limiting stored records", infallible(retention.run(stores, draining.clone())));
+            spawner.spawn("following records", infallible(record_sync.run(draining.clone())));
         }
         // The channels must stay open as long as the node runs.
         draining.cancelled().await;
@@ -119,12 +109,12 @@ async fn open_records(
     genesis: Genesis,
     limits: RetentionLimits,
     failure: &watch::Sender<Option<String>>,
-) -> (Records, LogIndex) {
+) -> (RecordStores, LogIndex) {
     loop {
         let opened = match (&given_disk, folder) {
-            (Some(disk), _) => Records::open(disk, genesis),
+            (Some(disk), _) => RecordStores::on_disk(disk, genesis),
             (None, Some(folder)) => {
-                let mut opening = std::pin::pin!(archive::open(folder, genesis, limits));
+                let mut opening = std::pin::pin!(RecordStores::open(folder, genesis, limits));
                 match timeout(SLOW_OPEN, &mut opening).await {
                     Ok(opened) => opened,
                     Err(_) => {
@@ -133,9 +123,9 @@ async fn open_records(
                     }
                 }
             }
-            (None, None) => Records::open(&Disk::memory(), genesis),
+            (None, None) => RecordStores::on_disk(&Disk::memory(), genesis),
         };
-        let error = match opened.and_then(|records| records.complete_to().map(|at| (records, at))) {
+        let error = match opened.and_then(|stores| stores.current().complete_to().map(|at| (stores, at))) {
             Ok(opened) => return opened,
             Err(error) => error,
         };

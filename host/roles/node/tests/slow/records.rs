@@ -40,7 +40,7 @@ async fn kills_under_load_lose_no_sealed_record_and_seal_none_twice() {
     let leader = cluster.leader().await;
     let ordered = leader.read(|state| state.meta.records.sequence);
     assert_eq!(ordered, all.len() as u64 + 1);
-    let store = wait_for_value(part(&steady).store.clone()).await;
+    let store = wait_for_value(part(&steady).sync).await.stores().clone();
     assert_eq!(store.totals().unwrap().records, ordered);
     stop_all(cluster, validators, vec![steady]).await;
 }

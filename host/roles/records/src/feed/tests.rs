@@ -1,41 +1,17 @@
 use futures_util::FutureExt as _;
-use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
-use kernel::records::record::Record;
-use kernel::records::tree;
-use kernel::{ClusterId, Genesis, NodeId};
 use store::{Disk, KEEP_SIGNED_ROOTS};
 
 use super::*;
+use crate::testing::{self, GENESIS, record};
 
-const GENESIS: Genesis = Genesis([1; 16]);
 const RECORDS: u64 = 3;
 
 fn open() -> Arc<Records> {
     Arc::new(Records::open(&Disk::memory(), GENESIS).unwrap())
 }
 
-fn record(sequence: u64) -> Record {
-    Record::new(NodeId([4; 32]), sequence.to_be_bytes().into(), None)
-}
-
-/// A batch whose seal has its number as log index. It has no signatures, because the feed does not check them.
 fn batch(number: u64) -> SealedBatch {
-    let first_sequence = number * RECORDS;
-    let records: Vec<_> = (first_sequence..first_sequence + RECORDS).map(record).collect();
-    let verdicts = vec![Verdict::Signed; records.len()];
-    let attestation = Attestation {
-        cluster: ClusterId { id: "lab".into(), genesis: GENESIS },
-        batch: number,
-        attempt: 0,
-        set_version: 1,
-        policy: Digest([2; 32]),
-        first_sequence,
-        count: RECORDS as u32,
-        root: tree::root(leaves(first_sequence, records.iter().map(Record::digest).zip(&verdicts))),
-    };
-    let certificate = Certificate { attestation, signatures: Vec::new() };
-    let (log_index, previous) = (LogIndex(number), LogIndex(number - 1));
-    SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
+    testing::batch(GENESIS, number, RECORDS)
 }
 
 fn store_and_publish(store: &Records, feed: &SealedFeed, numbers: impl IntoIterator<Item = u64>) {
@@ -101,7 +77,7 @@ async fn a_reader_waits_behind_skipped_batches_and_continues_after_them() {
 async fn a_waiter_gets_its_record_with_a_proof_or_learns_that_it_missed_batches() {
     let feed = SealedFeed::default();
     let (mut quick, mut slow) = (feed.subscribe(), feed.subscribe());
-    let digest = record(2 * RECORDS + 1).digest();
+    let digest = record(RECORDS + 2).digest();
     feed.publish([batch(1)], LogIndex(1));
     assert!(quick.wait_for(digest).now_or_never().is_none());
     feed.publish([batch(2)], LogIndex(2));

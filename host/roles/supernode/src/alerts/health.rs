@@ -10,6 +10,7 @@ use raft::Member;
 use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
+use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
@@ -39,6 +40,7 @@ pub struct Health {
     pub validators: Vec<(String, bool)>,
     /// Number of signatures that seal a batch.
     pub quorum: usize,
+    pub copies: CopiesHealth,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
     /// The cluster's feature level, which decides what an alert can advise.
@@ -163,6 +165,7 @@ impl Health {
                 "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
             ));
         }
+        all.extend(self.copies.alert().filter(|_| self.leads));
         // Validators report only to the leader, so the reports on another super are outdated.
         for (name, report) in self.audit_reports.iter().filter(|_| self.leads) {
             let Some(problem) = &report.problem else { continue };

@@ -11,9 +11,9 @@ use crate::alerts::Health;
 
 /// Two labels, `node` and `name`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct BySuper {
-    node: String,
-    name: String,
+pub(crate) struct ByNode {
+    pub(crate) node: String,
+    pub(crate) name: String,
 }
 
 impl Health {
@@ -31,9 +31,9 @@ impl Health {
         let has_leader = self.leader.is_some() && self.lost_majority().is_none();
         let help = "1 if this super knows a leader that answers and has a majority";
         series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
-        let (lags, answers) = (Family::<BySuper, Gauge>::default(), Family::<BySuper, Gauge>::default());
+        let (lags, answers) = (Family::<ByNode, Gauge>::default(), Family::<ByNode, Gauge>::default());
         for member in &self.members {
-            let label = BySuper { node: member.key.to_string(), name: member.name.clone() };
+            let label = ByNode { node: member.key.to_string(), name: member.name.clone() };
             if let Some(lag) = member.lag {
                 lags.get_or_create(&label).set(gauge_value(lag));
             }
@@ -49,6 +49,7 @@ impl Health {
         series.add_gauge("validators_connected", help, Some(connected));
         let help = "Signatures that seal a batch of records";
         series.add_gauge("validators_quorum", help, Some(self.quorum).filter(|_| !self.validators.is_empty()));
+        self.copies.add_to(series);
         let help = "Batches of records without enough signatures, as seen by the leader; needs an operator if above 0";
         series.add_gauge("records_stuck_batches", help, Some(self.stuck_batches.len()).filter(|_| self.leads));
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
@@ -91,10 +92,10 @@ impl Health {
         series.add_gauge("config_not_applied", help, Some(i64::from(self.config_files.not_applied.is_some())));
         let help = "1 while this super's config file is invalid, or has an edit that needs a restart";
         series.add_gauge("config_not_loaded", help, Some(i64::from(self.config_files.not_loaded.is_some())));
-        let forged = Family::<BySuper, Gauge>::default();
+        let forged = Family::<ByNode, Gauge>::default();
         for row in &self.forgeries {
             let count = row.forgery.as_ref().map_or(0, |forgery| gauge_value(forgery.count));
-            forged.get_or_create(&BySuper { node: row.node.to_string(), name: row.name.clone() }).set(count);
+            forged.get_or_create(&ByNode { node: row.node.to_string(), name: row.name.clone() }).set(count);
         }
         let help = "Requests that a super proposed without their authors' signatures; needs an operator if above 0";
         series.add("forged_commands", help, forged);

@@ -6,6 +6,7 @@
 //! proposal fails, they are lost here: the next collector gathers signatures again, and validators send their evidence
 //! to the next leader.
 
+mod storage;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected}
 use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Rule};
 use parking_lot::Mutex;
 use rest::bus::Events;
+use storage::ValidatorStorage;
 use stream::{SentState, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc, watch};
@@ -54,6 +56,8 @@ struct Inner {
     stuck: watch::Sender<Vec<u64>>,
     /// Why the last collector of each unsealed batch failed. Only the leader knows this.
     unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
+    /// What each validator of the set has reported last. It stays when the stream ends.
+    storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
 }
 
 /// Why the last collector of a batch got no quorum.
@@ -94,6 +98,7 @@ impl Hub {
             changed: Notify::new(),
             stuck: watch::Sender::new(Vec::new()),
             unsealed: Mutex::default(),
+            storage: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -182,6 +187,7 @@ impl Hub {
             lost: lost.clone(),
             sent: SentState::default(),
         };
+        self.begin_reports(node, hello);
         self.attached().insert(node, stream);
         self.inner.changed.notify_one();
         let welcome = ToValidator::Welcome { cluster: cluster.to_string(), lost };
@@ -197,7 +203,10 @@ impl Hub {
                 if let Some(stream) = self.attached().get_mut(&node) {
                     stream.stored_to = stream.stored_to.max(at);
                 }
+                self.update_report(node, |report| report.stored_to = report.stored_to.max(at));
             }
+            FromValidator::Holdings(holdings) => self.update_report(node, |report| report.holdings = Some(holdings)),
+            FromValidator::EarlierDirectory(envelope) => self.receive_directory(node, &envelope),
             FromValidator::Alive => {
                 let out = self.attached().get(&node).map(|stream| stream.out.clone());
                 if let Some(out) = out {
@@ -218,8 +227,9 @@ impl Hub {
                 }
             }
             FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,
-            FromValidator::Seal(seal) => {
+            FromValidator::Seal(mut seal) => {
                 let batch = seal.batch;
+                seal.times.take_if(|_| !group.read(|state| state.has(Rule::SignedTimes)));
                 let is_sealed =
                     group.read(|state| state.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
                 if is_sealed {
@@ -257,8 +267,21 @@ impl Hub {
         }
     }
 
-    /// Sends batches and assigns collectors until `stop`.
+    /// Runs until `stop`.
     pub async fn run(self, events: Events, metrics: Arc<SuperMetrics>, stop: CancellationToken) -> anyhow::Result<()> {
+        tokio::select! {
+            result = self.send_batches(events, metrics, stop) => result,
+            never = self.log_record_facts() => match never {},
+        }
+    }
+
+    /// Sends batches and assigns collectors until `stop`.
+    async fn send_batches(
+        &self,
+        events: Events,
+        metrics: Arc<SuperMetrics>,
+        stop: CancellationToken,
+    ) -> anyhow::Result<()> {
         let (group, node) = (self.inner.group.clone(), self.inner.node);
         let (mut cluster_events, mut leadership) = (group.events(), group.leadership());
         let (started, mut collectors) = (Instant::now(), Collectors::default());

@@ -5,20 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kernel::base::envelope::ATTESTATION_TYPE;
+use kernel::base::envelope::{ATTESTATION_TYPE, TIME_TYPE};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
+use kernel::records::times::{SignedTime, SignedTimes};
 use kernel::records::validators::least_quorum;
 use kernel::{Digest, NodeId, Signature};
 use net::call::CallError;
+use net::cluster_time::system_time_ms;
 use tokio::time::timeout;
-use wire::records::AttestRequest;
+use wire::records::{AttestRequest, Attested};
 
 use super::{AttestError, GatherError, JudgeResult, SignatureError, Signer};
 
 /// Maximum time that a request for a signature waits for the evaluation of the batch.
 const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
+/// If a signer of the quorum gave no time, the collector waits this long for each further answer. Then it seals the
+/// batch without times.
+const TIME_WAIT: Duration = Duration::from_millis(250);
 
 impl Signer {
     /// Waits for a batch and the result of its evaluation; `None` after the timeout.
@@ -62,15 +67,19 @@ impl Signer {
     }
 
     /// Signs, and records the signature, so that it needs no verification when it returns in a certificate.
-    fn sign(&self, attestation: &Attestation) -> Signature {
-        let signature = self.inner.key.sign(ATTESTATION_TYPE, &attestation.payload());
-        self.record_attestation(self.inner.key.id(), attestation, signature);
-        signature
+    fn sign(&self, attestation: &Attestation, ordered_ms: u64) -> Attested {
+        let key = &self.inner.key;
+        let signature = key.sign(ATTESTATION_TYPE, &attestation.payload());
+        self.record_attestation(key.id(), attestation, signature);
+        // The cluster's time comes from the supers. Only the validator's own clock is a second witness.
+        let seen_ms = system_time_ms();
+        let time_signature = key.sign(TIME_TYPE, &SignedTime::payload(attestation, ordered_ms, seen_ms));
+        Attested { signature, time: Some(SignedTime { validator: key.id(), seen_ms, signature: time_signature }) }
     }
 
     /// Answers another validator's request for a signature. This validator signs only if its own signature table has
     /// the same root for the batch.
-    pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, AttestError> {
+    pub async fn attest(&self, from: NodeId, request: &AttestRequest) -> Result<Attested, AttestError> {
         let answer = self.answer_request(from, request).await;
         let metrics = &self.inner.metrics;
         let counter = if answer.is_ok() { &metrics.signatures } else { &metrics.signatures_refused };
@@ -78,7 +87,7 @@ impl Signer {
         answer
     }
 
-    async fn answer_request(&self, from: NodeId, request: &AttestRequest) -> Result<Signature, AttestError> {
+    async fn answer_request(&self, from: NodeId, request: &AttestRequest) -> Result<Attested, AttestError> {
         #[cfg(feature = "testing")]
         if self.inner.faults.mute.load(std::sync::atomic::Ordering::Relaxed) {
             return std::future::pending().await;
@@ -108,7 +117,7 @@ impl Signer {
         };
         let ours = self.attestation(&batch, root);
         if ours == request.attestation {
-            return Ok(self.sign(&ours));
+            return Ok(self.sign(&ours, batch.ordered_ms));
         }
         if (ours.attempt, &ours.cluster) == (request.attestation.attempt, &request.attestation.cluster)
             && ours.root != request.attestation.root
@@ -143,8 +152,8 @@ impl Signer {
             return Err(GatherError::AttemptEnded { requested: attempt, current: batch.attempt });
         }
         let attestation = self.attestation(&batch, root);
-        let signature = self.sign(&attestation);
-        let mut signatures = vec![(self.inner.key.id(), signature)];
+        let Attested { signature, time } = self.sign(&attestation, batch.ordered_ms);
+        let (mut signatures, mut times) = (vec![(self.inner.key.id(), signature)], Vec::from_iter(time));
         self.inner.metrics.signatures.inc();
         let request = AttestRequest { signature, attestation: attestation.clone() };
         #[cfg(feature = "testing")]
@@ -163,14 +172,20 @@ impl Signer {
             })
             .collect();
         let mut missing = Vec::new();
-        while signatures.len() < quorum {
-            let Some((node, name, answer)) = answers.next().await else {
-                return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing });
+        while times.len() < quorum {
+            let next = if signatures.len() < quorum {
+                answers.next().await
+            } else {
+                timeout(TIME_WAIT, answers.next()).await.unwrap_or_default()
             };
+            let Some((node, name, answer)) = next else { break };
             let why = match answer {
-                Ok(Ok(signature)) if attestation.is_signed_by(&node, &signature) => {
+                Ok(Ok(Attested { signature, time })) if attestation.is_signed_by(&node, &signature) => {
                     self.record_attestation(node, &attestation, signature);
                     signatures.push((node, signature));
+                    times.extend(
+                        time.filter(|time| time.validator == node && time.is_valid(&attestation, batch.ordered_ms)),
+                    );
                     continue;
                 }
                 Ok(Ok(_)) => {
@@ -183,13 +198,16 @@ impl Signer {
             tracing::debug!(batch = number, %node, why = why.to_string(), "no signature");
             missing.push((name, why));
         }
+        if signatures.len() < quorum {
+            return Err(GatherError::NoQuorum { signatures: signatures.len(), quorum, missing });
+        }
         if self.lock().witness.has_conflict(&attestation) {
             // A validator has signed another root for this batch. If it also signs this root, that proves equivocation,
             // so receive the remaining answers in the background.
             let (signer, attestation) = (self.clone(), attestation.clone());
-            tokio::spawn(async move {
+            self.spawn(async move {
                 while let Some((node, _, answer)) = answers.next().await {
-                    if let Ok(Ok(signature)) = answer
+                    if let Ok(Ok(Attested { signature, .. })) = answer
                         && attestation.is_signed_by(&node, &signature)
                     {
                         signer.record_attestation(node, &attestation, signature);
@@ -202,8 +220,10 @@ impl Signer {
             return Err(GatherError::Withheld);
         }
         signatures.sort_unstable_by_key(|(node, _)| *node);
+        times.sort_unstable_by_key(|time| time.validator);
+        let times = (times.len() >= quorum).then_some(SignedTimes { ordered_ms: batch.ordered_ms, signers: times });
         let set_version = attestation.set_version;
-        Ok(Seal { batch: number, attempt, set_version, codes: (*codes).clone(), signatures })
+        Ok(Seal { batch: number, attempt, set_version, codes: (*codes).clone(), signatures, times })
     }
 
     /// Compares the certificate of a sealed batch with the attestations that this validator has received. A signer that

@@ -47,7 +47,7 @@ impl Signer {
         let (result_tx, result) = watch::channel(JudgeResult::Pending);
         let (signer, evaluated_batch, records) = (self.clone(), Arc::clone(&batch), Arc::clone(&contents));
         let abstains = state.lost.contains(&batch);
-        let task = tokio::spawn(async move {
+        let task = self.spawn(async move {
             let outcome = if abstains {
                 JudgeResult::Abstains(Abstention::LostAttempt)
             } else {
@@ -62,14 +62,14 @@ impl Signer {
             // Keep the sender alive, so that the channel closes only when the evaluation is dropped.
             std::future::pending::<()>().await;
         });
-        state.evaluations.insert(number, BatchEvaluation { batch, contents, result, task: task.abort_handle() });
+        state.evaluations.insert(number, BatchEvaluation { batch, contents, result, task });
         drop(state);
         self.notify_changed();
     }
 
     /// Whether a batch is already sealed.
     fn is_sealed(&self, batch: u64) -> bool {
-        matches!(self.inner.store.by_batch(batch), Ok(Some(_)))
+        matches!(self.inner.store.has_batch(batch), Ok(true))
     }
 
     async fn evaluate(&self, batch: Arc<Batch>, contents: Arc<BatchContents>) -> JudgeResult {

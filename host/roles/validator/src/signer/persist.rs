@@ -88,7 +88,7 @@ impl ReceivedSeal {
             ordered_ms,
             certificate,
             verdicts: seal.verdicts(),
-            records: contents.records.iter().map(|submitted| submitted.record.clone()).collect(),
+            records: contents.records.iter().map(|submitted| submitted.record.clone().into()).collect(),
         };
         if let Some(set) = set
             && let Err(why) = batch.check_with(&set, least_quorum(set.len()), &verified)

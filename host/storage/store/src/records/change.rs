@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use kernel::LogIndex;
 use minicbor::Encode;
 
 use super::frame::{Frame, RowChange};
-use super::rows::{self, Location, Tally};
+use super::rows::{self, Head, Location, SealedLocation, Tally};
 use super::segments::{ActiveSegment, Segments};
 use super::view::{Key, Table, View};
 use crate::error::StoreError;
@@ -67,6 +68,16 @@ impl<'s> Change<'s> {
     pub(super) fn remove(&mut self, key: Key) {
         self.view.set(key, None);
         self.keys.insert(key);
+    }
+
+    /// Sets the space that a stored batch takes, after its location or its rows have changed.
+    pub(super) fn count_space(&mut self, at: LogIndex, location: SealedLocation) -> Result<(), StoreError> {
+        let key = Table::Heads.key(at.0);
+        let head: Head = self.view.required(key)?;
+        let refused_bytes = self.view.value(Table::RefusedBodies.key(at.0))?.unwrap_or(0);
+        let bytes = rows::batch_space(location.bytes().saturating_sub(refused_bytes), head.count);
+        self.tally.bytes = self.tally.bytes.saturating_sub(head.bytes) + bytes;
+        self.put(key, &Head { bytes, ..head })
     }
 
     /// Adds an encoded batch to the active segment. The segment is kept until the location is [released](Self::release).

@@ -1,14 +1,15 @@
-//! Finds sealed batches: by log index, batch, digest and sequence number.
+//! Finds sealed batches: by log index, batch, digest and range of sequence numbers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, IdPrefix, LogIndex};
 
 use super::Records;
-use super::index::entry_range;
-use super::rows::{self, Head, SealedLocation};
+use super::index::{IndexKind, entry_range};
+use super::rows::{self, SealedLocation};
 use super::segments::Segments;
 use super::view::{ALL, Table, View};
 use crate::Direction;
@@ -18,17 +19,6 @@ use crate::error::StoreError;
 const PAGE: usize = 1_000;
 /// Maximum number of digests that [`Records::digests_with`] returns.
 const MAX_CANDIDATES: usize = 10;
-
-/// The batch and position in which the record with a sequence number is stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SequencePosition {
-    /// The sequence number.
-    pub sequence: u64,
-    /// Log index of its batch's seal.
-    pub at: LogIndex,
-    /// Its position in the batch, from 0.
-    pub position: u32,
-}
 
 /// Totals of the stored records.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -50,35 +40,47 @@ pub struct RecordTotals {
 }
 
 impl Records {
-    /// Sealed batches after a log index, in the order of their seals, up to the first gap. Returns at most `max`
+    /// Sealed batches after a log index, in the order of their seals, up to [`Records::complete_to`]. Returns at most `max`
     /// batches, and never more than 1,000. Their total stored size is at most `max_bytes`, except if the first batch
     /// alone is larger. Pruned batches, and skipped ones that never arrived, are left out. The batch after them then
     /// names a previous seal that was not returned.
     pub fn after(&self, at: LogIndex, max_bytes: usize, max: usize) -> Result<Vec<SealedBatch>, StoreError> {
         self.read_batches(|open| {
             let view = open.view();
-            let complete = view.tally()?.complete;
-            let (mut batches, mut bytes) = (Vec::new(), 0);
+            let complete = if self.is_earlier { LogIndex(u64::MAX) } else { view.tally()?.complete };
             if at >= complete {
-                return Ok(batches);
+                return Ok(Vec::new());
             }
-            let locations = view.rows(Table::SealedLocations, at.0 + 1..=complete.0, Direction::Forward)?;
-            for row in locations.take(max.clamp(1, PAGE)) {
-                let (key, row) = row?;
-                let location: SealedLocation = key.decode(&row)?;
-                bytes += location.bytes();
-                if bytes > max_bytes as u64 && !batches.is_empty() {
-                    break;
-                }
-                batches.push(read_sealed(&open.segments, LogIndex(key.number), location)?);
-            }
-            Ok(batches)
+            let rows = view.rows(Table::SealedLocations, at.0 + 1..=complete.0, Direction::Forward)?;
+            let seals = rows.map(|row| row.map(|(key, _)| LogIndex(key.number)));
+            read_page(&open.segments, &view, seals, (max_bytes, max))
+        })
+    }
+
+    /// The sealed batches whose first records have these sequence numbers, the highest first. The range must not be
+    /// empty. Has the limits of [`Records::after`].
+    pub fn newest_within(
+        &self,
+        sequences: RangeInclusive<u64>,
+        max_bytes: usize,
+        max: usize,
+    ) -> Result<Vec<SealedBatch>, StoreError> {
+        self.read_batches(|open| {
+            let view = open.view();
+            let rows = view.rows(Table::Sequences, sequences, Direction::Backward)?;
+            let seals = rows.map(|row| row.and_then(|(key, row)| Ok(rows::decode_sequence(key.number, &row)?.0)));
+            read_page(&open.segments, &view, seals, (max_bytes, max))
         })
     }
 
     /// The sealed batch whose seal has this log index.
     pub fn sealed_at(&self, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
         self.read_batches(|open| sealed(&open.segments, &open.view(), at))
+    }
+
+    /// Whether the sealed batch with this number is stored.
+    pub fn has_batch(&self, batch: u64) -> Result<bool, StoreError> {
+        self.read(|view| view.contains(Table::SealedByBatch.key(batch)))
     }
 
     /// The sealed batch with this number.
@@ -121,7 +123,7 @@ impl Records {
         self.read_batches(|open| {
             // Search the memory first and the table second. Entries that leave the memory in between are then found in
             // the table.
-            let mut entries = open.index.find(&range);
+            let mut entries = open.index(IndexKind::Digests).find(&range);
             let view = open.view();
             entries.extend(view.digests(range)?);
             entries.sort_unstable_by_key(|(_, at, position)| Reverse((*at, *position)));
@@ -139,64 +141,11 @@ impl Records {
         })
     }
 
-    /// Positions of the sealed records after a sequence number, ascending. Returns at most `limit`, and never more than
-    /// 1,000. Records of batches that are not stored are left out.
-    pub fn by_sequence(&self, after: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
-        let limit = limit.clamp(1, PAGE);
-        let mut positions = Vec::new();
-        let Some(next) = after.checked_add(1) else {
-            return Ok(positions);
-        };
-        self.read(|view| {
-            // The first record may be in the middle of its batch.
-            let first = view.last_up_to(Table::Sequences, next)?.map_or(next, |(key, _)| key.number);
-            for row in view.rows(Table::Sequences, first..=u64::MAX, Direction::Forward)? {
-                let (key, row) = row?;
-                let (at, count) = rows::decode_sequence(key.number, &row)?;
-                let skipped = u32::try_from(next.saturating_sub(key.number)).unwrap_or(u32::MAX);
-                let wanted = (skipped..count).take(limit - positions.len());
-                positions.extend(wanted.map(|position| SequencePosition::in_batch(key.number, at, position)));
-                if positions.len() == limit {
-                    break;
-                }
-            }
-            Ok(positions)
-        })
-    }
-
-    /// Positions of the last sealed records before a sequence number, ascending. Has the same limits as
-    /// [`Records::by_sequence`].
-    pub fn before_sequence(&self, before: u64, limit: usize) -> Result<Vec<SequencePosition>, StoreError> {
-        let limit = limit.clamp(1, PAGE);
-        let mut positions = Vec::new();
-        let Some(last) = before.checked_sub(1) else {
-            return Ok(positions);
-        };
-        self.read(|view| {
-            for row in view.rows(Table::Sequences, 0..=last, Direction::Backward)? {
-                let (key, row) = row?;
-                let (at, count) = rows::decode_sequence(key.number, &row)?;
-                // The position may be in the middle of this batch.
-                let end = u32::try_from(before.saturating_sub(key.number)).unwrap_or(u32::MAX).min(count);
-                let wanted = (0..end).rev().take(limit - positions.len());
-                positions.extend(wanted.map(|position| SequencePosition::in_batch(key.number, at, position)));
-                if positions.len() == limit {
-                    break;
-                }
-            }
-            positions.reverse();
-            Ok(positions)
-        })
-    }
-
     /// When the first stored record was ordered, ms since 1970; `None` if no record is stored.
     pub fn oldest_ms(&self) -> Result<Option<u64>, StoreError> {
         self.read(|view| {
-            let Some((key, row)) = view.first(Table::Sequences, ALL)? else {
-                return Ok(None);
-            };
-            let (at, _) = rows::decode_sequence(key.number, &row)?;
-            Ok(view.value::<Head>(Table::Heads.key(at.0))?.map(|head| head.ordered_ms))
+            let first = view.first(Table::Sequences, ALL)?;
+            first.map(|row| view.head_of(row).map(|head| head.ordered_ms)).transpose()
         })
     }
 
@@ -222,21 +171,27 @@ impl Records {
     }
 }
 
-impl SequencePosition {
-    fn in_batch(first_sequence: u64, at: LogIndex, position: u32) -> Self {
-        Self { sequence: first_sequence.saturating_add(u64::from(position)), at, position }
-    }
+pub(super) fn sealed(segments: &Segments, view: &View, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
+    let location: Option<SealedLocation> = view.value(Table::SealedLocations.key(at.0))?;
+    location.map(|location| location.read(at, |part| segments.read(part))).transpose()
 }
 
-fn sealed(segments: &Segments, view: &View, at: LogIndex) -> Result<Option<SealedBatch>, StoreError> {
-    view.value(Table::SealedLocations.key(at.0))?.map(|location| read_sealed(segments, at, location)).transpose()
-}
-
-fn read_sealed(segments: &Segments, at: LogIndex, location: SealedLocation) -> Result<SealedBatch, StoreError> {
-    let mut batch = rows::decode_sealed(at, &segments.read(location.batch)?)?;
-    if let Some(contents) = location.contents {
-        let contents = rows::decode_contents(batch.number(), &segments.read(contents)?)?;
-        batch.records = contents.records.into_iter().map(|submitted| submitted.record).collect();
+/// Reads the batches with these log indexes, within the limits of [`Records::after`].
+fn read_page(
+    segments: &Segments,
+    view: &View,
+    seals: impl Iterator<Item = Result<LogIndex, StoreError>>,
+    (max_bytes, max): (usize, usize),
+) -> Result<Vec<SealedBatch>, StoreError> {
+    let (mut batches, mut bytes) = (Vec::new(), 0);
+    for at in seals.take(max.clamp(1, PAGE)) {
+        let at = at?;
+        let location: SealedLocation = view.required(Table::SealedLocations.key(at.0))?;
+        bytes += location.bytes();
+        if bytes > max_bytes as u64 && !batches.is_empty() {
+            break;
+        }
+        batches.push(location.read(at, |part| segments.read(part))?);
     }
-    Ok(batch)
+    Ok(batches)
 }

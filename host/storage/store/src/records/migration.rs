@@ -1,13 +1,14 @@
-//! Moves the batches of a file in format 1 from its tables into segments. The other tables are the same in format 2.
+//! Moves the batches of a file in format 1 from its tables into segments.
 //!
-//! The file has format 2 before the first batch moves, so older releases refuse it. Each step appends some batches, and
+//! The file has the newest format before the first batch moves, so older releases refuse it. Each step appends some batches, and
 //! then deletes their rows. The migration is unfinished as long as the old tables exist, so a start continues it.
 
+use kernel::LogIndex;
 use redb::{ReadableDatabase as _, ReadableTable as _, TableHandle as _};
 
 use super::change::Change;
 use super::open_files::OpenFiles;
-use super::rows::{self, Head, SealedLocation};
+use super::rows::SealedLocation;
 use super::view::Table;
 use crate::Disk;
 use crate::commit::begin;
@@ -78,16 +79,13 @@ fn move_first_rows(open: &OpenFiles, table: U64Table, copy: CopyRow) -> Result<O
 }
 
 fn copy_sealed(change: &mut Change<'_>, at: u64, row: &[u8]) -> Result<(), StoreError> {
-    let (key, head_key) = (Table::SealedLocations.key(at), Table::Heads.key(at));
+    let key = Table::SealedLocations.key(at);
     // A crash may have come between the copy and the deletion.
     if change.view.contains(key)? {
         return Ok(());
     }
-    let head: Head = change.view.value(head_key)?.ok_or_else(|| rows::missing(head_key))?;
     let location = SealedLocation { batch: change.append(row)?, contents: None };
-    let bytes = rows::batch_space(location.bytes(), head.count);
-    change.tally.bytes = change.tally.bytes.saturating_sub(head.bytes) + bytes;
-    change.put(head_key, &Head { bytes, ..head })?;
+    change.count_space(LogIndex(at), location)?;
     change.put(key, &location)
 }
 

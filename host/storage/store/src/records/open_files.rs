@@ -4,6 +4,7 @@
 //! them to the database. Only a checkpoint changes the list of segments: a new segment is created before it, and unused
 //! ones are deleted after it. Every listed segment therefore exists after any crash.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -13,15 +14,15 @@ use redb::{Database, ReadableDatabase as _, TableHandle as _};
 
 use super::change::Change;
 use super::frame::RowChange;
-use super::index::Index;
+use super::index::{Index, IndexKind, PerIndex};
 use super::rows::{self, Tally};
 use super::segments::{ActiveSegment, Segments};
 use super::view::{Table, View};
-use super::{Tuning, migration};
+use super::{Tuning, migration, reindex};
 use crate::commit::begin;
 use crate::error::{StoreError, disk_error};
-use crate::rows::encode;
 use crate::rows::file_format::{self, FileFormat};
+use crate::rows::{decode, each_u64_row, encode};
 use crate::tables::{RECORDS_META, SEGMENTS, U64Table};
 use crate::{Disk, FileKind};
 
@@ -38,7 +39,7 @@ pub(crate) struct OpenFiles {
     /// It has a read transaction, so it must be dropped before the database.
     view: RwLock<Arc<View>>,
     pub(crate) database: Database,
-    pub(super) index: Index,
+    indexes: PerIndex<Index>,
     pub(super) segments: Segments,
     writer: Mutex<Writer>,
     pub(super) tuning: Tuning,
@@ -69,14 +70,16 @@ impl OpenFiles {
                 None if !may_create => {
                     return Err(disk_error(io::Error::other("the file is missing: is its disk mounted?")));
                 }
-                None => initialise(&database, &segments, Some(genesis))?,
+                None => initialise(&database, &segments, Content::New(genesis))?,
                 Some((_, found)) if found != genesis => {
                     return Err(StoreError::OtherCluster { found, expected: genesis });
                 }
-                Some((format, _)) if !format.has_segments() => initialise(&database, &segments, None)?,
+                Some((format, _)) if !format.has_search() => initialise(&database, &segments, Content::Older(format))?,
                 Some(_) => {}
             }
-            migration::finish(Self::recover(database, segments, tuning)?, disk)
+            let open = migration::finish(Self::recover(database, segments, tuning)?, disk)?;
+            reindex::cover_all(&open)?;
+            Ok(open)
         })
     }
 
@@ -86,9 +89,18 @@ impl OpenFiles {
             let Some((format, genesis)) = describe(&database)? else {
                 return Ok(());
             };
-            Index::open(Tuning::NODE.buffer_records, &database.begin_read().map_err(disk_error)?)?;
+            let reader = database.begin_read().map_err(disk_error)?;
+            for kind in IndexKind::ALL.into_iter().filter(|kind| format.has_search() || *kind == IndexKind::Digests) {
+                Index::open(kind, Tuning::NODE.buffer_records, &reader)?;
+            }
             if format.has_segments() {
-                Segments::of(disk, genesis).verify(&View::load(&database)?.segments()?)?;
+                // A view would need all tables of the newest format.
+                let mut listed = BTreeMap::new();
+                each_u64_row(&reader, SEGMENTS, |number, row| {
+                    listed.insert(number, decode("segments", number, row)?);
+                    Ok(())
+                })?;
+                Segments::of(disk, genesis).verify(&listed)?;
             }
             Ok(())
         })
@@ -96,21 +108,27 @@ impl OpenFiles {
 
     /// Checks the segments, and completes the index from their tail.
     fn recover(database: Database, segments: Segments, tuning: Tuning) -> Result<Self, StoreError> {
-        let index = Index::open(tuning.buffer_records, &database.begin_read().map_err(disk_error)?)?;
+        let reader = database.begin_read().map_err(disk_error)?;
+        let indexes = PerIndex::create(|kind| Index::open(kind, tuning.buffer_records, &reader))?;
+        drop(reader);
         let mut view = View::load(&database)?;
         let listed = view.segments()?;
         let tail = segments.verify(&listed)?;
         tail.rows.iter().for_each(|change| view.set(change.key, change.row.as_deref()));
-        collect_digests(&index, &tail.rows);
+        collect_entries(&indexes, &tail.rows);
         segments.remove_unlisted(&listed)?;
         let active = segments.resume(&tail)?;
         let writer = Writer { active, tail_rows: tail.rows.len(), tail_bytes: tail.bytes, is_unfinished: false };
-        Ok(Self { view: RwLock::new(Arc::new(view)), database, index, segments, writer: Mutex::new(writer), tuning })
+        Ok(Self { view: RwLock::new(Arc::new(view)), database, indexes, segments, writer: Mutex::new(writer), tuning })
     }
 
     /// The index after the last durable write.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.read())
+    }
+
+    pub(super) const fn index(&self, kind: IndexKind) -> &Index {
+        self.indexes.get(kind)
     }
 
     fn publish(&self, view: View) {
@@ -142,14 +160,15 @@ impl OpenFiles {
         writer.active.append(&prepared.frame)?;
         writer.tail_rows += prepared.rows.len();
         writer.tail_bytes += prepared.frame.len() as u64;
-        // A reader that sees a batch must find its records too, so the digests come first.
-        collect_digests(&self.index, &prepared.rows);
+        // A reader that sees a batch must find its records too, so their entries come first.
+        collect_entries(&self.indexes, &prepared.rows);
         self.publish(prepared.view);
         writer.is_unfinished = false;
 
         let is_full = writer.active.end.len >= full_bytes;
         let is_long = writer.tail_rows >= self.tuning.checkpoint_rows || writer.tail_bytes >= CHECKPOINT_BYTES;
-        if is_full || is_long || prepared.frees_segment || self.index.is_behind() {
+        let is_behind = IndexKind::ALL.into_iter().any(|kind| self.index(kind).is_behind());
+        if is_full || is_long || prepared.frees_segment || is_behind {
             self.checkpoint(&mut writer, is_full)?;
         }
         Ok((true, answer))
@@ -181,11 +200,11 @@ impl OpenFiles {
         }
         let transaction = self.segments.disk.begin(&self.database)?;
         view.store(&transaction)?;
-        let progress = self.index.advance(&transaction, view.tally()?.pruned)?;
+        let progress = PerIndex::create(|kind| self.index(kind).advance(&transaction, kind.pruned_up_to(&view)?))?;
         transaction.commit().map_err(disk_error)?;
-        // Readers must find the written digests in their view before those leave the memory.
+        // Readers must find the written entries in their view before those leave the memory.
         self.publish(View::load(&self.database)?);
-        self.index.commit(&progress);
+        IndexKind::ALL.into_iter().for_each(|kind| self.index(kind).commit(progress.get(kind)));
         (writer.tail_rows, writer.tail_bytes, writer.is_unfinished) = (0, 0, false);
         if has_unused { self.segments.remove_unlisted(&view.segments()?) } else { Ok(()) }
     }
@@ -193,17 +212,17 @@ impl OpenFiles {
     /// Returns the free pages of the index to the system.
     pub(super) fn compact_index(self) -> Result<Self, StoreError> {
         self.checkpoint(&mut *self.writer()?, false)?;
-        let Self { view, mut database, index, segments, writer, tuning } = self;
+        let Self { view, mut database, indexes, segments, writer, tuning } = self;
         drop(view);
         database.compact().map_err(disk_error)?;
-        Ok(Self { view: RwLock::new(Arc::new(View::load(&database)?)), database, index, segments, writer, tuning })
+        Ok(Self { view: RwLock::new(Arc::new(View::load(&database)?)), database, indexes, segments, writer, tuning })
     }
 }
 
-fn collect_digests(index: &Index, rows: &[RowChange]) {
+fn collect_entries(indexes: &PerIndex<Index>, rows: &[RowChange]) {
     for change in rows {
-        if let (Table::Unindexed, Some(row)) = (change.key.table, &change.row) {
-            index.collect(LogIndex(change.key.number), row);
+        if let (Some(kind), Some(row)) = (IndexKind::of_unindexed(change.key.table), &change.row) {
+            indexes.get(kind).collect(change.key.number, row);
         }
     }
 }
@@ -222,20 +241,35 @@ fn describe(database: &Database) -> Result<Option<(FileFormat, Genesis)>, StoreE
     Ok(Some((format, rows::genesis(&reader.open_table(RECORDS_META).map_err(disk_error)?)?)))
 }
 
-/// Creates the first segment and the tables, and writes the format. A new file also gets its genesis.
-fn initialise(database: &Database, segments: &Segments, new_genesis: Option<Genesis>) -> Result<(), StoreError> {
-    segments.check_none_after(0)?;
-    let first = segments.create(1)?;
+/// What a file has before it gets the newest format.
+enum Content {
+    New(Genesis),
+    Older(FileFormat),
+}
+
+/// Creates the missing tables and the first segment, and writes the format.
+fn initialise(database: &Database, segments: &Segments, content: Content) -> Result<(), StoreError> {
+    let mut first = None;
+    if !matches!(&content, Content::Older(format) if format.has_segments()) {
+        segments.check_none_after(0)?;
+        first = Some(segments.create(1)?);
+    }
     let transaction = begin(database)?;
     View::create_tables(&transaction)?;
     file_format::set_format(&transaction, &FileFormat::new_records())?;
     let insert = |table: U64Table, key: u64, row: &[u8]| {
         transaction.open_table(table).map_err(disk_error)?.insert(key, row).map(drop).map_err(disk_error)
     };
-    insert(SEGMENTS, first.number, &encode("segments", &first.end)?)?;
-    if let Some(genesis) = new_genesis {
+    if let Some(first) = first {
+        insert(SEGMENTS, first.number, &encode("segments", &first.end)?)?;
+    }
+    if let Content::New(genesis) = content {
         insert(RECORDS_META, rows::GENESIS.number, &genesis.0)?;
         insert(RECORDS_META, rows::TALLY.number, &encode("records meta", &Tally::default())?)?;
+    } else {
+        for pass in [rows::COVERED_TO, rows::INDEXED_TO] {
+            insert(RECORDS_META, pass.number, &encode("records meta", &LogIndex(0))?)?;
+        }
     }
     transaction.commit().map_err(disk_error)
 }

@@ -1,29 +1,32 @@
 //! Deletes the oldest sealed batches, and returns their disk space.
 //!
 //! A segment is deleted with its last batch. Batches that would keep a mostly unused segment move to the active one:
-//! pending ones whenever batches are pruned, because some are never sealed, and sealed ones at a start.
+//! pending ones whenever batches are pruned, because some are never sealed, and sealed ones at a start, or when
+//! dropped bodies have left much unused space.
 
 use std::sync::Arc;
 
 use kernel::LogIndex;
 
+use super::Records;
 use super::change::Change;
+use super::index::IndexKind;
 use super::rows::{self, End, Head, Location, SealedLocation};
 use super::view::{ALL, Table, View};
-use super::{OpenFiles, Records};
 use crate::Direction;
 use crate::commit::begin;
 use crate::error::{StoreError, disk_error};
 use crate::shrink::{DELETIONS_PER_STEP, is_worth_compacting};
-use crate::tables::DIGESTS;
 
 /// Maximum number of batches that one call deletes.
 const BATCHES: usize = 64;
+/// Unused space is returned once it is the size of all records divided by this.
+const UNUSED_DIVISOR: u64 = 4;
 
 impl Records {
     /// Deletes the oldest sealed batches, in the order of their seals. Continues while they take more space than
-    /// `keep_bytes`, or the oldest was ordered before `older_than_ms` (ms since 1970). The newest batch is never
-    /// deleted. One call deletes a limited number of batches and returns whether more are due. Pruned batches are not
+    /// `keep_bytes`, or the oldest was ordered before `older_than_ms` (ms since 1970). The newest batch of the
+    /// current incarnation is never deleted. One call deletes a limited number of batches and returns whether more are due. Pruned batches are not
     /// missing: [`Records::complete_to`] never decreases.
     pub fn prune(&self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) -> Result<bool, StoreError> {
         self.prune_at_most(BATCHES, keep_bytes, older_than_ms)
@@ -35,7 +38,9 @@ impl Records {
         let before = self.occupied_bytes()?;
         while self.prune_at_most(DELETIONS_PER_STEP, keep_bytes, older_than_ms)? {}
         if is_worth_compacting(self.occupied_bytes()?, self.read(View::tally)?.bytes) {
-            let compacted = self.compact();
+            self.begin_segment()?;
+            self.empty_sparse_segments()?;
+            let compacted = self.compact_index();
             self.store_failure(compacted)?;
         }
         Ok(before.saturating_sub(self.occupied_bytes()?))
@@ -46,15 +51,54 @@ impl Records {
         Ok(self.disk.occupied_bytes() + self.files()?.segments.occupied_bytes()?)
     }
 
-    fn compact(&mut self) -> Result<(), StoreError> {
+    /// Accepts the pruned batches again, for a node that has no limits any more.
+    pub fn forget_pruning(&self) -> Result<(), StoreError> {
+        self.change(|change| {
+            if std::mem::take(&mut change.tally.pruned) > LogIndex(0) {
+                change.remove(rows::DELETED_UP_TO);
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether the unused part of the sparse segments pays for a pass over all batches.
+    pub(super) fn has_much_unused_space(&self) -> Result<bool, StoreError> {
+        self.read(|view| {
+            let mut unused = 0;
+            for (number, end) in view.segments()?.into_iter().rev().skip(1) {
+                let used = view.value(Table::SegmentUse.key(number))?.unwrap_or(0);
+                if is_sparse(end, used) {
+                    unused += end.len - used;
+                }
+            }
+            Ok(unused >= (view.tally()?.bytes / UNUSED_DIVISOR).max(self.tuning.segment_bytes / 2))
+        })
+    }
+
+    /// Moves all batches out of sparse segments, which deletes those. Other writes go between the steps.
+    pub(super) fn empty_sparse_segments(&self) -> Result<(), StoreError> {
+        let (step_bytes, mut next) = (self.tuning.segment_bytes, Some(0));
+        while let Some(first) = next {
+            next = self.change(|change| change.move_sealed(first, step_bytes))?;
+        }
+        self.change(|change| change.move_pending(step_bytes))
+    }
+
+    fn begin_segment(&self) -> Result<(), StoreError> {
+        let _writer = self.writer.lock();
+        self.store_failure(self.files().and_then(|open| open.begin_segment()))
+    }
+
+    fn compact_index(&mut self) -> Result<(), StoreError> {
         let files = self.files.get_mut();
         let open = files.take().and_then(Arc::into_inner).ok_or_else(|| disk_error(redb::Error::PreviousIo))?;
-        compact_segments(&open)?;
-        // Otherwise only new seals delete the digests of pruned batches.
-        let (pruned, transaction) = (open.view().tally()?.pruned, begin(&open.database)?);
-        let mut digests = transaction.open_table(DIGESTS).map_err(disk_error)?;
-        digests.retain(|(_, at, _), ()| at > pruned.0).map_err(disk_error)?;
-        drop(digests);
+        // Otherwise only new seals delete the entries of pruned batches.
+        let transaction = begin(&open.database)?;
+        for kind in IndexKind::ALL {
+            let pruned = kind.pruned_up_to(&open.view())?;
+            let mut entries = transaction.open_table(kind.table()).map_err(disk_error)?;
+            entries.retain(|(_, batch, _), ()| batch > pruned).map_err(disk_error)?;
+        }
         transaction.commit().map_err(disk_error)?;
         *files = Some(Arc::new(open.compact_index()?));
         Ok(())
@@ -66,13 +110,13 @@ impl Records {
         keep_bytes: Option<u64>,
         older_than_ms: Option<u64>,
     ) -> Result<bool, StoreError> {
-        self.change(|change| {
+        let (has_more, is_emptied) = self.change(|change| {
             let newest = change.view.last_up_to(Table::Heads, u64::MAX)?.map_or(0, |(key, _)| key.number);
             let (mut batches, mut has_more) = (0, false);
             while let Some((at, head)) = change.view.head_after(change.tally.pruned)? {
                 let is_expired = keep_bytes.is_some_and(|keep| change.tally.bytes > keep)
                     || older_than_ms.is_some_and(|limit| head.ordered_ms < limit);
-                has_more = at.0 < newest && is_expired;
+                has_more = is_expired && (at.0 < newest || self.is_earlier);
                 if !has_more || batches >= max_batches {
                     break;
                 }
@@ -85,29 +129,32 @@ impl Records {
             // Pruned batches do not count as gaps.
             change.tally.complete = change.tally.complete.max(change.tally.pruned);
             change.advance()?;
-            Ok(has_more)
-        })
+            let is_emptied = batches > 0 && change.tally.batches == 0;
+            Ok((has_more && !is_emptied, is_emptied))
+        })?;
+        if is_emptied {
+            // The active segment is never deleted, and no later write would end it.
+            self.begin_segment()?;
+        }
+        Ok(has_more)
     }
 }
 
-/// Moves all batches out of sparse segments, which deletes those.
-fn compact_segments(open: &OpenFiles) -> Result<(), StoreError> {
-    let (step_bytes, mut next) = (open.tuning.segment_bytes, Some(0));
-    open.begin_segment()?;
-    while let Some(first) = next {
-        next = open.change(|change| change.move_sealed(first, step_bytes))?.1;
-    }
-    open.change(|change| change.move_pending(step_bytes)).map(drop)
+/// Whether less than half of a segment is used.
+const fn is_sparse(end: End, used: u64) -> bool {
+    used < end.len / 2
 }
 
 impl Change<'_> {
     fn drop_sealed(&mut self, at: LogIndex, head: &Head) -> Result<(), StoreError> {
         let key = Table::SealedLocations.key(at.0);
-        let location: SealedLocation = self.view.value(key)?.ok_or_else(|| rows::missing(key))?;
-        [location.batch].into_iter().chain(location.contents).try_for_each(|part| self.release(part))?;
+        let location: SealedLocation = self.view.required(key)?;
+        location.parts().try_for_each(|part| self.release(part))?;
         self.remove(key);
-        // `Index::advance` deletes the rows of its digests later.
-        self.remove(Table::Unindexed.key(at.0));
+        // `Index::advance` deletes its entries later.
+        IndexKind::ALL.into_iter().for_each(|kind| self.remove(kind.unindexed_key(at, head.first_sequence)));
+        self.uncover(head.sequences())?;
+        self.unlist_refused_bodies(at)?;
         self.remove(Table::Heads.key(at.0));
         self.remove(Table::SealedByBatch.key(head.batch));
         self.remove(Table::Sequences.key(head.first_sequence));
@@ -160,7 +207,7 @@ impl Change<'_> {
     fn move_if_sparse(&mut self, location: Location) -> Result<Location, StoreError> {
         let end: Option<End> = self.view.value(Table::Segments.key(location.segment))?;
         let used: u64 = self.view.value(Table::SegmentUse.key(location.segment))?.unwrap_or(0);
-        if location.segment == self.active || end.is_none_or(|end| used >= end.len / 2) {
+        if location.segment == self.active || end.is_none_or(|end| !is_sparse(end, used)) {
             return Ok(location);
         }
         let bytes = self.read(location)?;

@@ -1,11 +1,14 @@
 //! The rows of the index of records: keys, encodings, and checks.
 
+use std::ops::RangeInclusive;
+
 use kernel::records::order::BatchContents;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, Genesis, LogIndex};
 use minicbor::{Decode, Encode};
 use redb::ReadableTable;
 
+use super::index::IndexKind;
 use super::view::{Key, Table};
 use crate::error::{StoreError, disk_error};
 use crate::history::row_space;
@@ -24,9 +27,16 @@ pub(crate) const TALLY: Key = Table::Meta.key(1);
 pub(crate) const ABSTAIN: Key = Table::Meta.key(2);
 /// Earlier releases ignore this row, and abstain from all attempts of the batches up to [`ABSTAIN`].
 pub(crate) const LOST_ATTEMPTS: Key = Table::Meta.key(3);
+/// The highest sequence number that was pruned.
+pub(crate) const DELETED_UP_TO: Key = Table::Meta.key(4);
+/// The sum of [`Table::RefusedBodies`].
+pub(crate) const REFUSED_BYTES: Key = Table::Meta.key(5);
+/// The last seals that the two passes of [`reindex`](super::reindex) have read. Each row is deleted when its pass ends.
+pub(crate) const COVERED_TO: Key = Table::Meta.key(6);
+pub(crate) const INDEXED_TO: Key = Table::Meta.key(7);
 
-/// The space of a batch's rows in the index and in its frames, without those of its digests, in bytes.
-const BATCH_ROWS_BYTES: u64 = 640;
+/// The space of a batch's rows in the index and in its frames, without those of its records, in bytes.
+const BATCH_ROWS_BYTES: u64 = 720;
 
 /// Bytes of the checksum after a root: a bit error of the disk must not look like another root.
 const SUM_BYTES: usize = 8;
@@ -77,6 +87,12 @@ pub(crate) struct Head {
     pub(crate) bytes: u64,
 }
 
+impl Head {
+    pub(super) fn sequences(&self) -> RangeInclusive<u64> {
+        self.first_sequence..=self.first_sequence.saturating_add(self.count.into()).saturating_sub(1)
+    }
+}
+
 /// Where an encoded batch is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Location {
@@ -105,6 +121,24 @@ impl SealedLocation {
     pub(crate) fn bytes(self) -> u64 {
         u64::from(self.batch.len) + self.contents.map_or(0, |contents| u64::from(contents.len))
     }
+
+    pub(super) fn parts(self) -> impl Iterator<Item = Location> {
+        [self.batch].into_iter().chain(self.contents)
+    }
+
+    /// Reads the batch whose seal has this log index.
+    pub(super) fn read(
+        self,
+        at: LogIndex,
+        read: impl Fn(Location) -> Result<Vec<u8>, StoreError>,
+    ) -> Result<SealedBatch, StoreError> {
+        let mut batch = decode_sealed(at, &read(self.batch)?)?;
+        if let Some(contents) = self.contents {
+            let contents = decode_contents(batch.number(), &read(contents)?)?;
+            batch.records = contents.records.into_iter().map(|submitted| submitted.record.into()).collect();
+        }
+        Ok(batch)
+    }
 }
 
 /// The end of a segment at some time.
@@ -126,9 +160,9 @@ impl End {
     }
 }
 
-/// The space that a sealed batch takes with its indexes. Each record has a row for its digest, and 8 bytes in a frame.
+/// The space that a sealed batch takes with its indexes. For each index, a record has a row, and 8 bytes in a frame.
 pub(crate) fn batch_space(stored_bytes: u64, records: u32) -> u64 {
-    stored_bytes + BATCH_ROWS_BYTES + u64::from(records) * (row_space(20, 0) + 8)
+    stored_bytes + BATCH_ROWS_BYTES + u64::from(records) * IndexKind::ALL.len() as u64 * (row_space(20, 0) + 8)
 }
 
 /// The error for a row that must exist.

@@ -1,9 +1,9 @@
 //! Stores sealed batches.
 
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
 
 use super::change::Change;
-use super::index::unindexed_row;
+use super::index::IndexKind;
 use super::rows::{self, Head, Location, SealedLocation};
 use super::view::{ALL, Key, Table};
 use super::{PendingBatch, Records, SignPermission};
@@ -80,11 +80,12 @@ impl Change<'_> {
         if !is_consistent(batch) {
             return Ok(SealResult::Conflict);
         }
-        if at <= self.tally.pruned {
-            return Ok(SealResult::Pruned);
-        }
         if self.contradicts(batch)? {
             return Ok(SealResult::Conflict);
+        }
+        if at <= self.tally.pruned {
+            self.uncover(batch.sequences())?;
+            return Ok(SealResult::Pruned);
         }
         let contents = self.take_pending(batch)?;
         let encoded = match contents {
@@ -99,19 +100,29 @@ impl Change<'_> {
             first_sequence: batch.first_sequence(),
             count,
             ordered_ms: batch.ordered_ms,
-            bytes: rows::batch_space(location.bytes(), count),
+            bytes: 0,
         };
         self.put(Table::SealedLocations.key(at.0), &location)?;
         self.put(Table::Heads.key(at.0), &head)?;
         self.insert(Table::SealedByBatch.key(number), &rows::encode_log_index(at));
         self.insert(Table::Sequences.key(head.first_sequence), &rows::encode_pair(at.0, count));
-        self.insert(Table::Unindexed.key(at.0), &unindexed_row(batch));
+        self.insert(IndexKind::Digests.unindexed_key(at, head.first_sequence), &IndexKind::Digests.row(batch));
+        self.index_for_search(batch);
+        self.cover(head.sequences())?;
+        self.note_rewinds(&head)?;
+        self.list_refused_bodies(batch)?;
+        self.count_space(at, location)?;
         self.mark_sealed(number)?;
         self.tally.newest = self.tally.newest.max(number);
         self.tally.records += u64::from(count);
         self.tally.batches += 1;
-        self.tally.bytes += head.bytes;
         Ok(SealResult::New)
+    }
+
+    pub(super) fn index_for_search(&mut self, batch: &SealedBatch) {
+        for kind in [IndexKind::Authors, IndexKind::Bodies] {
+            self.insert(kind.unindexed_key(batch.log_index, batch.first_sequence()), &kind.row(batch));
+        }
     }
 
     /// Takes over the pending contents of a batch, if they have exactly its records.
@@ -121,7 +132,8 @@ impl Change<'_> {
             return Ok(None);
         };
         let contents = rows::decode_contents(batch.number(), &self.read(location)?)?;
-        if !contents.records.iter().map(|submitted| &submitted.record).eq(&batch.records) {
+        let pending = contents.records.iter().map(|submitted| Some(&submitted.record));
+        if !pending.eq(batch.records.iter().map(SealedRecord::whole)) {
             return Ok(None);
         }
         self.remove(key);
@@ -144,13 +156,10 @@ impl Change<'_> {
         Ok(location.is_some() || is_new)
     }
 
-    /// Whether the batch contradicts stored ones, so that no log can contain all of them. In a log, no seal is between
-    /// a seal and the previous seal that it names, and no two records have the same sequence number.
+    /// Whether a stored batch has the same log index, or one of its sequence numbers. The previous seals are not
+    /// compared: they are not signed, and an import has to guess them.
     fn contradicts(&self, batch: &SealedBatch) -> Result<bool, StoreError> {
-        if self.view.head_after(batch.previous)?.is_some_and(|(next, _)| next <= batch.log_index) {
-            return Ok(true);
-        }
-        if self.view.head_after(batch.log_index)?.is_some_and(|(_, next)| next.previous < batch.log_index) {
+        if self.view.contains(Table::Heads.key(batch.log_index.0))? {
             return Ok(true);
         }
         let first = batch.first_sequence();

@@ -9,7 +9,7 @@ use kernel::LogIndex;
 use minicbor::{Decode, Encode};
 use redb::{Database, ReadOnlyTable, ReadableDatabase as _, WriteTransaction};
 
-use super::index::DigestEntry;
+use super::index::{IndexEntry, IndexKind, PerIndex};
 use super::rows::{self, End, Head, Tally};
 use crate::error::{StoreError, disk_error};
 use crate::rows::{decode, hex};
@@ -39,6 +39,16 @@ pub(crate) enum Table {
     Segments,
     #[n(9)]
     SegmentUse,
+    #[n(11)]
+    UnindexedAuthors,
+    #[n(12)]
+    UnindexedBodies,
+    #[n(13)]
+    StoredRanges,
+    #[n(14)]
+    TimeRewinds,
+    #[n(15)]
+    RefusedBodies,
     #[n(10)]
     Signed,
 }
@@ -55,6 +65,11 @@ const NUMBERED: [(tables::U64Table, &str); Table::Signed as usize] = [
     (tables::PENDING_LOCATIONS, "pending locations"),
     (tables::SEGMENTS, "segments"),
     (tables::SEGMENT_USE, "segment use"),
+    (tables::UNINDEXED_AUTHORS, "authors not indexed"),
+    (tables::UNINDEXED_BODIES, "body digests not indexed"),
+    (tables::STORED_RANGES, "stored ranges"),
+    (tables::TIME_REWINDS, "time rewinds"),
+    (tables::REFUSED_BODIES, "refused bodies"),
 ];
 
 pub(super) const ALL: RangeInclusive<u64> = 0..=u64::MAX;
@@ -104,7 +119,7 @@ pub(crate) struct View {
 struct Checkpoint {
     numbered: Vec<ReadOnlyTable<u64, &'static [u8]>>,
     signed: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    digests: ReadOnlyTable<DigestEntry, ()>,
+    indexes: PerIndex<ReadOnlyTable<IndexEntry, ()>>,
 }
 
 impl View {
@@ -114,7 +129,9 @@ impl View {
             transaction.open_table(table).map_err(disk_error)?;
         }
         transaction.open_table(tables::SIGNED).map_err(disk_error)?;
-        transaction.open_table(tables::DIGESTS).map_err(disk_error)?;
+        for kind in IndexKind::ALL {
+            transaction.open_table(kind.table()).map_err(disk_error)?;
+        }
         Ok(())
     }
 
@@ -125,7 +142,7 @@ impl View {
         let checkpoint = Checkpoint {
             numbered: numbered.collect::<Result<_, _>>()?,
             signed: reader.open_table(tables::SIGNED).map_err(disk_error)?,
-            digests: reader.open_table(tables::DIGESTS).map_err(disk_error)?,
+            indexes: PerIndex::create(|kind| reader.open_table(kind.table()).map_err(disk_error))?,
         };
         Ok(Self { checkpoint: Arc::new(checkpoint), changed: BTreeMap::new() })
     }
@@ -170,6 +187,11 @@ impl View {
     /// A decoded row.
     pub(super) fn value<T: for<'b> Decode<'b, ()>>(&self, key: Key) -> Result<Option<T>, StoreError> {
         self.get(key)?.map(|row| key.decode(&row)).transpose()
+    }
+
+    /// A decoded row that must exist.
+    pub(super) fn required<T: for<'b> Decode<'b, ()>>(&self, key: Key) -> Result<T, StoreError> {
+        self.value(key)?.ok_or_else(|| rows::missing(key))
     }
 
     /// The rows with these numbers. The range must not be empty.
@@ -236,13 +258,24 @@ impl View {
     }
 
     /// The written entries of digests in a range. They change only at a checkpoint.
-    pub(super) fn digests(&self, range: RangeInclusive<DigestEntry>) -> Result<Vec<DigestEntry>, StoreError> {
-        let rows = self.checkpoint.digests.range(range).map_err(disk_error)?;
+    pub(super) fn digests(&self, range: RangeInclusive<IndexEntry>) -> Result<Vec<IndexEntry>, StoreError> {
+        let rows = self.checkpoint.indexes.get(IndexKind::Digests).range(range).map_err(disk_error)?;
         rows.map(|row| Ok(row.map_err(disk_error)?.0.value())).collect()
     }
 
+    /// The first written entry of an index in a range, from one of its ends.
+    pub(super) fn first_entry(
+        &self,
+        kind: IndexKind,
+        range: RangeInclusive<IndexEntry>,
+        direction: Direction,
+    ) -> Result<Option<IndexEntry>, StoreError> {
+        let rows = self.checkpoint.indexes.get(kind).range(range).map_err(disk_error)?;
+        directed(rows, direction).next().map(|row| Ok(row.map_err(disk_error)?.0.value())).transpose()
+    }
+
     pub(super) fn tally(&self) -> Result<Tally, StoreError> {
-        self.value(rows::TALLY)?.ok_or_else(|| rows::missing(rows::TALLY))
+        self.required(rows::TALLY)
     }
 
     /// The first seal after a log index.
@@ -261,6 +294,9 @@ impl View {
     }
 }
 
-fn directed<T>(mut items: impl DoubleEndedIterator<Item = T>, direction: Direction) -> impl Iterator<Item = T> {
+pub(super) fn directed<T>(
+    mut items: impl DoubleEndedIterator<Item = T>,
+    direction: Direction,
+) -> impl Iterator<Item = T> {
     std::iter::from_fn(move || if direction == Direction::Backward { items.next_back() } else { items.next() })
 }

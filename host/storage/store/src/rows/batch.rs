@@ -56,6 +56,7 @@ mod tests {
             codes: draw.some(|draw| draw.number() as u16),
             reasons: draw.some(|draw| (draw.number() as u16, draw.text())),
             signatures: draw.some(|draw| (draw.node(), draw.signature())),
+            times: None,
         }
     }
 

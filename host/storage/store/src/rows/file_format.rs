@@ -25,8 +25,9 @@ const LOG: u16 = 1;
 const LOG_NEWEST: u16 = 2;
 /// The format of a file of records that contains the batches themselves.
 const RECORDS_OLDEST: u16 = 1;
-/// The format of a file of records that is an index of segments; the newest one.
-const RECORDS_NEWEST: u16 = 2;
+/// The newest format of a file of records. From 2 on it is an index of segments. From 3 on, refused records can lack
+/// their bodies, and it has the tables for searches and gaps.
+const RECORDS_NEWEST: u16 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FileFormat {
@@ -84,6 +85,11 @@ impl FileFormat {
     /// Whether a file of records is an index of segments.
     pub(crate) const fn has_segments(&self) -> bool {
         self.format > RECORDS_OLDEST
+    }
+
+    /// Whether a file of records has the tables for searches and gaps.
+    pub(crate) const fn has_search(&self) -> bool {
+        self.format >= RECORDS_NEWEST
     }
 
     /// Whether the file lacks tables that every newer format has.

@@ -46,6 +46,7 @@ mod tests {
             former: draw.some(Draw::node),
             sets: draw.some(|draw| (draw.number(), draw.some(Draw::node))),
             earlier: None,
+            past: None,
         };
         check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "cc856c7eab8d2595");
     }

@@ -18,7 +18,6 @@ use super::{PLENTY, commit};
 use crate::disk::last_commit::FLAGS_OFFSET;
 use crate::error::disk_error;
 use crate::records::Tuning;
-use crate::tables::DIGESTS;
 use crate::{
     Backup, Disk, FileKind, Identity, KEEP_SIGNED_ROOTS, LogChange, LogEntry, LogFile, LogPosition, Payload,
     PendingBatch, Records, SpoolLocation, Store, StoreError, Vote, pack_checkpoint, unpack_checkpoint,
@@ -121,8 +120,11 @@ fn read_all(database: &Database) -> Result<Rows, StoreError> {
         let rows = match reader.open_table(TableDefinition::<u64, &[u8]>::new(name)) {
             Ok(table) => read(&table),
             Err(redb::TableError::Storage(error)) => Err(error),
-            Err(_) if name == DIGESTS.name() => read(&reader.open_table(DIGESTS).map_err(disk_error)?),
-            Err(_) => read(&reader.open_table(TableDefinition::<&[u8], &[u8]>::new(name)).map_err(disk_error)?),
+            Err(_) => match reader.open_table(TableDefinition::<(u64, u64, u32), ()>::new(name)) {
+                Ok(index) => read(&index),
+                Err(redb::TableError::Storage(error)) => Err(error),
+                Err(_) => read(&reader.open_table(TableDefinition::<&[u8], &[u8]>::new(name)).map_err(disk_error)?),
+            },
         };
         all.insert(name.to_owned(), rows.map_err(disk_error)?);
     }

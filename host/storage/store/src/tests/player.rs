@@ -204,6 +204,7 @@ impl Player {
             set_version: self.state.validators.version,
             codes,
             signatures: signatures.filter(|(node, _)| set.contains(node)).collect(),
+            times: None,
         }))
     }
 

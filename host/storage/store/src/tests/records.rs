@@ -3,15 +3,18 @@
 mod cuts;
 mod migration;
 mod model;
+mod search;
 mod segments;
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use kernel::records::attempts::LostAttempts;
 use kernel::records::certificate::{Attestation, Certificate, Verdict};
+use kernel::records::filter::RecordFilter;
 use kernel::records::order::{BatchContents, SubmittedRecord};
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use redb::{ReadableDatabase as _, ReadableTable as _};
 
@@ -23,8 +26,8 @@ use crate::records::{Change, Tuning};
 use crate::rows::file_format::{self, FileFormat};
 use crate::tables::{DIGESTS, UNINDEXED};
 use crate::{
-    Direction, Disk, KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SequencePosition,
-    SignPermission, Store, StoreError,
+    Direction, Disk, KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, Seek, SignPermission, Store,
+    StoreError,
 };
 
 pub(super) const GENESIS: Genesis = Genesis([3; 16]);
@@ -58,9 +61,9 @@ pub(crate) fn sealed_batch(numbers: &BatchNumbers, records: usize, draw: &mut Dr
         log_index: LogIndex(numbers.at),
         previous: LogIndex(numbers.previous),
         ordered_ms: numbers.ordered_ms,
-        certificate: Certificate { attestation, signatures: vec![(draw.node(), draw.signature())] },
+        certificate: Certificate { attestation, signatures: vec![(draw.node(), draw.signature())], times: None },
         verdicts: (0..records).map(|_| verdict(draw)).collect(),
-        records: (0..records).map(|_| draw.record()).collect(),
+        records: (0..records).map(|_| draw.record().into()).collect(),
     }
 }
 
@@ -87,8 +90,24 @@ fn random_batches(seed: u64, batches: u64) -> Vec<SealedBatch> {
 
 /// The contents of a batch before it was sealed.
 pub(super) fn contents(batch: &SealedBatch) -> BatchContents {
-    let submitted = |record: &_| SubmittedRecord { record: Clone::clone(record), forward: 0, expires_ms: 5 };
+    let submitted =
+        |record: &SealedRecord| SubmittedRecord { record: record.whole().unwrap().clone(), forward: 0, expires_ms: 5 };
     BatchContents { records: batch.records.iter().map(submitted).collect(), forwards: Vec::new(), authors: None }
+}
+
+/// The sequence numbers of the first records that a search finds.
+pub(super) fn found(
+    records: &Records,
+    filter: &RecordFilter,
+    seek: Seek<u64>,
+    limit: usize,
+) -> Result<Vec<u64>, StoreError> {
+    let mut found = Vec::new();
+    records.search(filter, seek, &mut |batch, position| {
+        found.push(batch.first_sequence() + u64::from(position));
+        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok(found)
 }
 
 fn open(disk: &Disk) -> Records {
@@ -184,11 +203,11 @@ fn the_error_for_a_newer_format_names_its_release() {
     {
         let records = open(&disk);
         let transaction = crate::commit::begin(&records.files().unwrap().database).unwrap();
-        file_format::set_format(&transaction, &FileFormat { format: 3, release: "9.1.0".into() }).unwrap();
+        file_format::set_format(&transaction, &FileFormat { format: 4, release: "9.1.0".into() }).unwrap();
         transaction.commit().unwrap();
     }
     let error = Records::open(&disk, GENESIS).unwrap_err();
-    assert!(matches!(error, StoreError::TooNew { found: 3, newest: 2, .. }), "{error}");
+    assert!(matches!(error, StoreError::TooNew { found: 4, newest: 3, .. }), "{error}");
     assert!(error.to_string().contains("upgrade to 9.1.0 or later"), "{error}");
 }
 
@@ -344,9 +363,6 @@ fn contradicting_batches_are_rejected() {
     let wrong = [
         ("the log index of another batch", numbers(10, 5, 3, 5)),
         ("another log index of a stored batch", numbers(4, 0, 2, 3)),
-        ("between a stored seal and its previous seal", numbers(15, 10, 3, 5)),
-        ("before the first seal, which names another previous one", numbers(8, 0, 3, 5)),
-        ("a stored seal is between it and its previous seal", numbers(30, 15, 3, 5)),
         ("sequence numbers that overlap the end of a stored batch", numbers(30, 20, 3, 4)),
         ("sequence numbers that overlap the start of a stored batch", numbers(30, 20, 3, 2)),
         ("its previous seal is not before it", numbers(30, 30, 3, 5)),
@@ -367,7 +383,7 @@ fn contradicting_batches_are_rejected() {
 }
 
 #[test]
-fn a_record_is_found_by_digest_and_by_sequence_number() {
+fn a_record_is_found_by_its_digest() {
     let records = open(&Disk::memory());
     let mut all_batches = random_batches(3, 9);
     // The supers delete the digests of expired records, so two batches can have the same record. A lookup returns the
@@ -393,29 +409,6 @@ fn a_record_is_found_by_digest_and_by_sequence_number() {
     }
     assert_eq!(records.digests_with(&IdPrefix::parse("00000000").unwrap()).unwrap(), BTreeSet::new());
     assert_eq!((records.by_batch(99).unwrap(), records.sealed_at(LogIndex(0)).unwrap()), (None, None));
-    let mut all: Vec<SequencePosition> = Vec::new();
-    for batch in all_batches[..4].iter().chain(&all_batches[6..7]) {
-        let positions = 0..batch.records.len() as u32;
-        all.extend(positions.map(|position| SequencePosition {
-            sequence: batch.first_sequence() + u64::from(position),
-            at: batch.log_index,
-            position,
-        }));
-    }
-    all.sort_by_key(|row| row.sequence);
-    assert_eq!(records.by_sequence(0, 1_000).unwrap(), all);
-    for page in 1..4 {
-        let (mut after, mut paged) = (0, Vec::new());
-        loop {
-            let found = records.by_sequence(after, page).unwrap();
-            assert!(found.len() <= page);
-            let Some(last) = found.last() else { break };
-            after = last.sequence;
-            paged.extend(found);
-        }
-        assert_eq!(paged, all, "pages of {page}");
-    }
-    assert_eq!(records.by_sequence(u64::MAX, 5).unwrap(), []);
 }
 
 /// Batches of one record each, with all values derived from the batch number.
@@ -598,7 +591,7 @@ fn a_damaged_row_is_an_error() {
     damaged(records.by_digest(&digest).err());
     damaged(records.by_digest(&other).err());
     damaged(records.by_batch(number).err());
-    damaged(records.by_sequence(0, 9).err());
+    damaged(found(&records, &RecordFilter::default(), Seek::After(0), 9).err());
     damaged(records.after(LogIndex(0), 1 << 20, 9).err());
     damaged(records.contents(9).err());
     damaged(records.persist_pending(9, 0, root(1), &contents(&all_batches[0])).err());

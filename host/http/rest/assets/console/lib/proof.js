@@ -1,7 +1,7 @@
 // Checks a record's proof, like `pingward verify`. Pages without TLS have no `crypto.subtle`, so this uses a library.
 
 import { bytesToHex, concatBytes, hexToBytes, sha256, verify } from "../vendor/noble.js";
-import { count, short } from "./format.js";
+import { count, short, time } from "./format.js";
 
 const utf8 = (text) => new TextEncoder().encode(text);
 const hash = (...parts) => sha256(concatBytes(...parts));
@@ -58,8 +58,11 @@ const payloadOf = (record) => concatBytes(utf8(`${record.header}\n`), fromBase64
 function checkDigest({ record, wanted }) {
   const digits = wanted.toLowerCase().replace("sha256:", "");
   ensure(record.digest.startsWith(`sha256:${digits}`), "The node returned another record than the requested one.");
-  if (record.body == null)
-    return unchecked("Supers do not store the content. Open this record on a follower or validator.");
+  if (record.body == null) {
+    return record.state === "refused"
+      ? { result: "none", text: "Only validators keep the content of a refused record, for an hour." }
+      : unchecked("Supers do not serve the content. Open this record on a follower or validator.");
+  }
   const digest = digestText(hash(hexToBytes(record.author), payloadOf(record)));
   ensure(record.author.length === 64 && !record.header.includes("\n"), "The author or the header is malformed.");
   ensure(digest === record.digest, "Author, header and body do not match the digest.");
@@ -68,7 +71,10 @@ function checkDigest({ record, wanted }) {
 }
 
 function checkAuthor({ record }) {
-  if (record.body == null) return unchecked("This check needs the content.");
+  if (record.body == null) {
+    const text = "Without the content, nothing proves the author.";
+    return record.state === "refused" ? { result: "none", text } : unchecked(text);
+  }
   if (record.signature == null) {
     return {
       result: "none",
@@ -94,19 +100,15 @@ function checkPath({ record }) {
   return passed(`Digest and verdict are leaf ${index + 1} of ${size} under the root ${short(root)}.`);
 }
 
-function checkSignatures({ record }) {
-  const { cluster, batch, attempt, set_version, policy, first_sequence, root, signatures } = record.certificate;
+function attestationOf({ cluster, batch, attempt, set_version, policy, first_sequence, count: size, root }) {
   const [, id, genesis] = cluster.match(/^([^#]*)#(.*)$/s);
-  const payload = cbor([
-    [id, hexToBytes(genesis)],
-    batch,
-    attempt,
-    set_version,
-    digestBytes(policy),
-    first_sequence,
-    record.certificate.count,
-    digestBytes(root),
-  ]);
+  const [policyBytes, rootBytes] = [policy, root].map(digestBytes);
+  return [[id, hexToBytes(genesis)], batch, attempt, set_version, policyBytes, first_sequence, size, rootBytes];
+}
+
+function checkSignatures({ record }) {
+  const { signatures } = record.certificate;
+  const payload = cbor(attestationOf(record.certificate));
   ensure(signatures.length > 0, "The certificate has no signature.");
   for (const { validator, signature } of signatures) {
     ensure(
@@ -117,9 +119,10 @@ function checkSignatures({ record }) {
   return passed(`The root has ${count(signatures.length, "valid Ed25519 signature")}.`);
 }
 
-function checkQuorum({ record, directory }) {
-  if (!directory) return unchecked("The validators' keys are not available, so the signers are unknown.");
-  const { cluster, set_version, signatures } = record.certificate;
+const NO_KEYS = "The validators' keys are not available, so the signers are unknown.";
+
+/** Checks that the signatures are from a quorum of the certificate's set. Returns its size, and a description. */
+function quorumOf({ cluster, set_version }, directory, signatures) {
   const { validators } = directory;
   const incarnation =
     directory.cluster === cluster ? validators : validators.earlier?.find((old) => old.cluster === cluster);
@@ -132,7 +135,25 @@ function checkQuorum({ record, directory }) {
   const quorum = Math.floor((2 * keys.length) / 3) + 1;
   const text = `${signers.size} of ${count(keys.length, "validator")} signed; the quorum is ${quorum}.`;
   ensure(signers.size >= quorum, text);
-  return passed(text);
+  return { quorum, text };
+}
+
+function checkQuorum({ record: { certificate }, directory }) {
+  return directory ? passed(quorumOf(certificate, directory, certificate.signatures).text) : unchecked(NO_KEYS);
+}
+
+function checkTimes({ record: { certificate, ordered_ms }, directory }) {
+  const { times } = certificate;
+  if (!times?.length) return { result: "none", text: "It proves no time: an older release sealed or stored it." };
+  for (const { validator, seen_ms, signature } of times) {
+    const payload = cbor([attestationOf(certificate), ordered_ms, seen_ms]);
+    ensure(isSigned(validator, "time+cbor", payload, signature), `${short(validator)} did not sign these times.`);
+  }
+  if (!directory) return unchecked(NO_KEYS);
+  const { quorum } = quorumOf(certificate, directory, times);
+  const seen = times.map(({ seen_ms }) => seen_ms).toSorted((a, b) => a - b)[quorum - 1];
+  // The text has whole seconds, and must not claim an earlier time than the signatures prove.
+  return passed(`A quorum had seen the record by ${time(seen + 999)}.`);
 }
 
 const CHECKS = {
@@ -141,6 +162,7 @@ const CHECKS = {
   "Merkle path": checkPath,
   "Validators' signatures": checkSignatures,
   Quorum: checkQuorum,
+  Time: checkTimes,
 };
 
 /** Returns `{ name, result, text }` for each check. `wanted` is the requested digest, or its first digits. */

@@ -20,7 +20,14 @@ export const RecordList = ({ moreColumns }) => html`
 export const storedStat = (status) =>
   html`<${Stat} label="Records stored" value=${number(status.records_kept)} note=${bytes(status.records_bytes)} />`;
 
-export const storageNotice = ({ records_failure, records_refusal }) =>
-  records_failure
-    ? html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`
-    : records_refusal && html`<${Notice} tone="bad" title="This node gets no records" quote=${records_refusal} />`;
+export function storageNotice({ records_failure, records_refusal, records_incomplete }) {
+  if (records_failure) {
+    return html`<${Notice} tone="bad" title="Records cannot be stored" quote=${records_failure} hint="Free disk space to continue." />`;
+  }
+  if (records_refusal) return html`<${Notice} tone="bad" title="This node gets no records" quote=${records_refusal} />`;
+  return (
+    records_incomplete &&
+    html`<${Notice} tone="warn" title="This node may lack records" quote=${records_incomplete}
+      hint="It asks a validator for a record that it does not have." />`
+  );
+}

@@ -76,7 +76,7 @@ const factsOf = ({ certificate, ...record }) => ({
   Author: code(record.author),
   Sequence: record.sequence,
   Batch: certificate?.batch ?? record.batch,
-  Ordered: `${time(record.ordered_ms)} (not part of the proof)`,
+  Ordered: `${time(record.ordered_ms)}${certificate?.times ? "" : " (not part of the proof)"}`,
   "Signing policy": code(certificate?.policy),
   Header: code(record.header),
 });

@@ -8,11 +8,13 @@ import { Card, Loaded, Notice, Page, Search, Stat, code, connection, nodeLink } 
 import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
 import { Table } from "../parts/table.js";
 
-const RECORD_ALERTS = ["validators_missing", "batch_stuck"];
+const RECORD_ALERTS = ["validators_missing", "batch_stuck", "records_few_copies"];
 const VALIDATOR_COLUMNS = {
   Validator: nodeLink,
   Key: (row) => code(short(row.node)),
   Connection: (row) => connection(row.connected),
+  Stored: (row) => number(row.records_stored),
+  Missing: (row) => number(row.records_missing),
 };
 const REFUSAL_COLUMNS = { Reason: (row) => row.reason, Records: (row) => number(row.records) };
 

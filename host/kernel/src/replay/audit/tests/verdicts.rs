@@ -38,6 +38,7 @@ impl Cluster {
             set_version,
             codes: vec![code],
             signatures: signatures.collect(),
+            times: None,
         }))
     }
 

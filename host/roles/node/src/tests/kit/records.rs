@@ -125,7 +125,7 @@ pub async fn submit(node: &Node, body: &str) -> (Digest, u64) {
 /// Waits until a node has stored a record, and checks its proof.
 pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     let part = part(node);
-    let store = wait_for_value(part.store.clone()).await;
+    let store = Arc::clone(wait_for_value(part.sync.clone()).await.stores().current());
     let mut sealed = part.feed.complete_to();
     let record = timeout(HANG, async {
         loop {
@@ -139,7 +139,8 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
     let Ok(record) = record.await else { panic!("{} did not store {digest}", node.context().name) };
     record.proof.check(digest).unwrap();
     let directory = part.directory.borrow().clone();
-    if let Some((set, quorum)) = directory.and_then(|d| d.set_of(record.proof.certificate.attestation.set_version)) {
+    let version = record.proof.certificate.attestation.set_version;
+    if let Some((set, quorum)) = directory.and_then(|it| it.set_in(&it.cluster, version)) {
         record.proof.certificate.check(&set, quorum).unwrap();
     }
     record

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use api::directory::{Directory, ValidatorSet};
@@ -25,14 +24,16 @@ use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
 use records::RecordsPart;
 use records::feed::SealedFeed;
-use records::sync::RecordSync;
+use records::stores::RecordStores;
+use records::sync::{RecordSync, SyncMode};
 use rest::metrics::Metrics;
-use store::{Disk, Records};
+use store::Disk;
 use supernode::metrics::PingOutcome;
 use tokio::sync::{Notify, watch};
 use validator::ValidatorPart;
+use validator::connections::ValidatorConnections;
 use validator::signer::Signer;
-use validator::super_streams::{ValidatorConnections, ValidatorView};
+use validator::super_streams::ValidatorView;
 use wire::message::FollowerStatus;
 use wire::records::SigningSetup;
 
@@ -52,7 +53,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 66] = [
+const SUPER: [&str; 68] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -100,7 +101,9 @@ const SUPER: [&str; 66] = [
     "pingward_policy_seconds",
     "pingward_pongs_total",
     "pingward_queue",
+    "pingward_records_lost",
     "pingward_records_pending_batches",
+    "pingward_records_scarce",
     "pingward_records_stuck_batches",
     "pingward_refusals_total",
     "pingward_restore_unconfirmed",
@@ -138,10 +141,15 @@ const FOLLOWER: [&str; 9] = [
     "pingward_follower_standing",
     "pingward_follower_wallet_points",
 ];
-const RECORDS: [&str; 3] =
-    ["pingward_records_stored_batches", "pingward_records_stored_bytes", "pingward_records_writable"];
-/// Metrics of a follower that stores all records.
-const RECORDS_BEHIND: [&str; 1] = ["pingward_records_behind_seconds"];
+const RECORDS: [&str; 4] = [
+    "pingward_records_missing",
+    "pingward_records_stored_batches",
+    "pingward_records_stored_bytes",
+    "pingward_records_writable",
+];
+/// Metrics that need a connected validator: of a follower that stores all records, and of a super.
+const WITH_REPORTS: [&str; 3] =
+    ["pingward_records_behind_seconds", "pingward_validators_records_missing", "pingward_validators_records_stored"];
 const VALIDATOR: [&str; 6] = [
     "pingward_validator_failed_policies",
     "pingward_validator_in_set",
@@ -215,8 +223,15 @@ fn dialer() -> Dialer {
     Dialer { key: key(1), known: KnownPeers::in_memory(), network_faults: NetworkFaults::default() }
 }
 
-fn records() -> Arc<Records> {
-    Arc::new(Records::open(&Disk::memory(), Genesis([7; 16])).unwrap())
+fn cluster() -> ClusterId {
+    ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) }
+}
+
+fn records(mode: SyncMode) -> RecordsPart {
+    let stores = RecordStores::on_disk(&Disk::memory(), cluster().genesis).unwrap();
+    let directory = (watch::channel(None).1, Arc::new(Notify::new()));
+    let sync = RecordSync::new(mode, dialer(), cluster(), directory, stores, SealedFeed::default());
+    RecordsPart { sync: watch::channel(Some(sync)).1, ..no_records() }
 }
 
 #[tokio::test]
@@ -277,23 +292,10 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
     let metrics = FollowerMetrics::default();
     metrics.count_refusal("busy");
     metrics.record_ping(Instant::now(), Duration::from_secs(3_600));
-    let store = records();
-    let sync = RecordSync {
-        dialer: dialer(),
-        directory: watch::channel(None).1,
-        stale: Arc::new(Notify::new()),
-        store: Arc::clone(&store),
-        feed: SealedFeed::default(),
-        cluster: "lab".into(),
-        streams_all: true,
-        complete_until_ms: Arc::new(AtomicU64::new(1)),
-        is_refused: watch::Sender::new(false),
-    };
-    let records =
-        RecordsPart { store: watch::channel(Some(store)).1, sync: watch::channel(Some(sync)).1, ..no_records() };
+    let records = records(SyncMode::Follower);
     let view = watch::channel(FollowerView { status, ..FollowerView::default() }).1;
     let attached = node(Role::Follower, Metrics::new(), FollowerPart { view, records, metrics });
-    let text = assert_metrics(&attached, &[&FOLLOWER, &RECORDS, &RECORDS_BEHIND]).await;
+    let text = assert_metrics(&attached, &[&FOLLOWER, &RECORDS]).await;
     for line in [
         "pingward_follower_standing{standing=\"suspended\"} 1",
         "pingward_follower_standing{standing=\"good\"} 0",
@@ -310,12 +312,11 @@ async fn a_follower_exports_its_own_metrics_and_no_unknown_values() {
 
 #[tokio::test]
 async fn a_validator_exports_its_own_metrics() {
-    let cluster = ClusterId { id: "lab".into(), genesis: Genesis([7; 16]) };
-    let store = records();
+    let records = records(SyncMode::Validator);
     let (signer, _) = Signer::new(
         key(1),
-        cluster,
-        Arc::clone(&store),
+        cluster(),
+        Arc::clone(records.stores().unwrap().current()),
         policy::Engine::new().unwrap(),
         ValidatorConnections::new(dialer()),
         Arc::default(),
@@ -330,7 +331,6 @@ async fn a_validator_exports_its_own_metrics() {
         policies: BTreeSet::new(),
     });
     let view = ValidatorView { supers: vec!["a:1".into(), "b:1".into()], ..ValidatorView::default() };
-    let records = RecordsPart { store: watch::channel(Some(store)).1, ..no_records() };
     let part = ValidatorPart { view: watch::channel(view).1, signer, records };
     let router = node(Role::Validator, Metrics::new(), part);
     let text = assert_metrics(&router, &[&VALIDATOR, &RECORDS]).await;
@@ -379,7 +379,7 @@ async fn disk_space_is_exported_while_the_data_folder_exists() {
 #[test]
 fn no_metric_belongs_to_two_roles() {
     let lists: [&[&str]; 9] =
-        [&ALL_ROLES, &DISK, &SUPER, &WITH_VALIDATORS, &FOLLOWER, &RECORDS, &RECORDS_BEHIND, &VALIDATOR, &BOOTSTRAP];
+        [&ALL_ROLES, &DISK, &SUPER, &WITH_VALIDATORS, &FOLLOWER, &RECORDS, &WITH_REPORTS, &VALIDATOR, &BOOTSTRAP];
     let all: BTreeSet<&str> = lists.into_iter().flatten().copied().collect();
     assert_eq!(all.len(), lists.iter().map(|list| list.len()).sum::<usize>());
 }

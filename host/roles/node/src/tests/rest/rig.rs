@@ -29,7 +29,6 @@ use net::network_faults::NetworkFaults;
 use net::tasks::Tasks;
 use prometheus_client::metrics::gauge::Gauge;
 use records::RecordsPart;
-use records::archive::Archive;
 use records::feed::SealedFeed;
 use records::submit::Ingress;
 use rest::access::AdminAuth;
@@ -441,9 +440,7 @@ pub fn no_records() -> RecordsPart {
         cluster: watch::channel(None).1,
         ingress,
         sync: watch::channel(None).1,
-        store: watch::channel(None).1,
         open_failure: watch::channel(None).1,
-        archive: Archive::default(),
         feed: SealedFeed::default(),
         accepts_raw: false,
         directory: watch::channel(None).1,

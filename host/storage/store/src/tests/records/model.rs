@@ -2,18 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kernel::records::filter::RecordFilter;
 use kernel::records::order::BatchContents;
+use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::{Digest, LogIndex};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;
 use test_support::seeds;
 
-use super::{GENESIS, contents, random_batches, root};
+use super::{GENESIS, contents, found, random_batches, root};
 use crate::records::Tuning;
 use crate::records::rows::batch_space;
 use crate::tests::draw::Draw;
-use crate::{Disk, PendingBatch, RecordTotals, Records, SealResult, SequencePosition, SignPermission};
+use crate::{Disk, PendingBatch, RecordTotals, Records, SealResult, Seek, SignPermission};
 
 /// The argument `keep_batches` of every call to [`Records::seal`].
 const KEEP_BATCHES: u64 = 6;
@@ -101,7 +103,10 @@ impl Model {
     }
 
     fn bytes(&self) -> u64 {
-        self.sealed.iter().map(|(at, batch)| batch_space(self.stored_bytes[at], batch.records.len() as u32)).sum()
+        let space = |(at, batch): (_, &SealedBatch)| {
+            batch_space(self.stored_bytes[at] - batch.refused_bytes(), batch.records.len() as u32)
+        };
+        self.sealed.iter().map(space).sum()
     }
 
     fn prune(&mut self, keep_bytes: Option<u64>, older_than_ms: Option<u64>) {
@@ -119,26 +124,17 @@ impl Model {
         self.advance();
     }
 
-    fn sequence_positions(&self) -> Vec<SequencePosition> {
-        let of = |batch: &SealedBatch| {
-            let (first, at) = (batch.first_sequence(), batch.log_index);
-            let positions = 0..batch.records.len() as u32;
-            positions.map(move |position| SequencePosition { sequence: first + u64::from(position), at, position })
-        };
-        let mut all: Vec<_> = self.sealed.values().flat_map(of).collect();
-        all.sort_by_key(|row| row.sequence);
-        all
-    }
-
     fn assert_matches_store(&self, records: &Records, all_batches: &[SealedBatch], draw: &mut Draw) {
         assert_eq!(records.pending().unwrap(), self.pending_contents.keys().copied().collect::<Vec<_>>());
-        let all = self.sequence_positions();
+        let all: BTreeSet<u64> = self.sealed.values().flat_map(SealedBatch::sequences).collect();
+        let stored: RecordSet = self.sealed.values().map(|batch| (GENESIS, batch.sequences())).collect();
+        assert_eq!(records.holdings().unwrap().stored, stored);
         let totals = RecordTotals {
             records: all.len() as u64,
             batches: self.sealed.len() as u64,
             bytes: self.bytes(),
-            first_sequence: all.first().map(|row| row.sequence),
-            last_sequence: all.last().map(|row| row.sequence),
+            first_sequence: all.first().copied(),
+            last_sequence: all.last().copied(),
             pruned_to: self.pruned,
             complete_to: self.complete,
         };
@@ -150,15 +146,14 @@ impl Model {
         assert_eq!(records.sealed_at(batch.log_index).unwrap().as_ref(), sealed);
         assert_eq!(records.by_batch(batch.number()).unwrap().as_ref(), sealed);
         let position = draw.below(batch.records.len() as u64) as usize;
-        let found = records.by_digest(&batch.records[position].digest()).unwrap();
-        assert_eq!(found, sealed.map(|batch| (batch.clone(), position as u32)));
+        let by_digest = records.by_digest(&batch.records[position].digest()).unwrap();
+        assert_eq!(by_digest, sealed.map(|batch| (batch.clone(), position as u32)));
         let (after, limit) = (draw.below(90), 1 + draw.below(9) as usize);
-        let expected: Vec<_> = all.iter().filter(|row| row.sequence > after).take(limit).copied().collect();
-        assert_eq!(records.by_sequence(after, limit).unwrap(), expected);
-        let mut expected: Vec<_> = all.iter().rev().filter(|row| row.sequence < after).take(limit).copied().collect();
-        expected.reverse();
-        assert_eq!(records.before_sequence(after, limit).unwrap(), expected);
-        let first = all.first().and_then(|row| self.sealed.get(&row.at));
+        let expected: Vec<_> = all.range(after + 1..).take(limit).copied().collect();
+        assert_eq!(found(records, &RecordFilter::default(), Seek::After(after), limit).unwrap(), expected);
+        let expected: Vec<_> = all.range(..after).rev().take(limit).copied().collect();
+        assert_eq!(found(records, &RecordFilter::default(), Seek::Before(after), limit).unwrap(), expected);
+        let first = self.sealed.values().min_by_key(|batch| batch.first_sequence());
         assert_eq!(records.oldest_ms().unwrap(), first.map(|batch| batch.ordered_ms));
         let (after, max_bytes) = (LogIndex(draw.below(batch.log_index.0 + 2)), draw.below(4_000) as usize);
         let mut expected = Vec::new();

@@ -83,6 +83,7 @@ fn the_files_of_format_2_are_readable() {
     let (records, batches) = (files.open().unwrap(), batches_of(5, 1..=13));
     assert_eq!(records.after(LogIndex(0), usize::MAX, 100).unwrap(), batches[..12]);
     assert_eq!(records.contents(13).unwrap(), Some(contents(&batches[12])));
+    super::search::assert_searchable(&records, &batches[..12]);
     for batch in &batches {
         let answer = records.persist_pending(batch.number(), 0, root(2), &contents(batch)).unwrap();
         assert_eq!(answer, SignPermission::ConflictingRoot(root(1)));
@@ -104,7 +105,7 @@ fn a_validator_writes_the_records_once_unless_others_are_sealed() {
     let (files, batches) = (Files::new(), batches_of(200, 1..=2));
     let records = files.open().unwrap();
     sign_and_seal(&records, &batches[0]);
-    let author = &batches[0].records[0].author.0;
+    let author = &batches[0].records[0].author().0;
     let bytes: Vec<u8> = files.segments().into_values().flatten().collect();
     let signed = minicbor::to_vec(contents(&batches[0])).unwrap();
     let count = |bytes: &[u8]| bytes.windows(author.len()).filter(|window| window == author).count();

@@ -22,8 +22,13 @@ async fn only_members_get_the_records_of_a_closed_network() {
     wait_until_stored(&member, digest).await;
 
     let sync = wait_for_value(part(&expelled).sync).await;
-    timeout(HANG, sync.is_refused.subscribe().wait_for(|is_refused| *is_refused)).await.unwrap().unwrap();
-    assert!(sync.store.by_digest(&digest).unwrap().is_none());
+    let refused = async {
+        while !sync.is_refused() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(HANG, refused).await.unwrap();
+    assert!(sync.stores().find(&digest).unwrap().is_none());
     let refusal = sync.fetch(digest, Duration::ZERO).await.unwrap_err().to_string();
     assert!(refusal.starts_with("the network is closed"), "{refusal}");
     let status = http::get(&expelled, "/v1/status").await;

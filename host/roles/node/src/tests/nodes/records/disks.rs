@@ -6,7 +6,7 @@ use super::*;
 
 /// Waits until a node's disk rejects writes, or accepts them again.
 async fn wait_for_disk_failure(node: &Node, has_failed: bool) {
-    let store = wait_for_value(part(node).store.clone()).await;
+    let store = wait_for_value(part(node).sync).await.stores().clone();
     let changed = timeout(HANG, async {
         while store.failure().is_some() != has_failed {
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -21,7 +21,7 @@ async fn a_repeated_key_gives_the_same_record_after_an_hour_mark_and_a_restart()
     let fresh = RecordKeys::default();
     for keys in [&keys, &fresh] {
         let again = submit_once((&records, keys), author, &key, b"hello", next_hour_ms).await;
-        assert_eq!(again, Ok(first));
+        assert_eq!(again.as_ref(), Ok(&first));
     }
     let other = submit_once((&records, &keys), author, &key, b"other", now_ms).await;
     assert_eq!(other.map_err(|problem| problem.code), Err(Code::KeyUsed));

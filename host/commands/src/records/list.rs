@@ -1,0 +1,91 @@
+//! `record list`: shows a page of sealed records, or searches them.
+
+use std::path::PathBuf;
+
+use api::view::RecordsPage;
+use clap::Args;
+use kernel::{Digest, NodeId};
+
+use super::record::{body_of, reason_of};
+use super::submit::read_body;
+use crate::client::{decode, query_text};
+use crate::failure::Failure;
+use crate::options::output::{Format, print_list_notes};
+use crate::options::source::{PageOptions, ReadOptions};
+use crate::options::values::{public_key, time_text};
+use crate::text::{Columns, NONE, field, note, short, time};
+
+/// List sealed records: the newest ones, or those of an author, a period or a file
+///
+/// The list includes records from before a restore of the cluster. For a search, a follower or validator also asks the
+/// validators if it lacks records.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward record list --api http://127.0.0.1:8081
+  pingward record list --after 0 --limit 1000 --output json
+  pingward record list --author 8a88e3dd… --from 2026-01-31T12:00:00Z
+  pingward record list --file release.sha256")]
+pub struct List {
+    /// Show only records of this author: a key of 64 hex digits
+    #[arg(long, value_name = "KEY", value_parser = public_key)]
+    author: Option<NodeId>,
+    /// Show only records that were ordered at this time or later: a date in UTC, or a time as in RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    from: Option<String>,
+    /// Show only records that were ordered before this time; a date includes the whole day
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
+    to: Option<String>,
+    /// Show only signed records whose body is the content of this file; only its SHA-256 is sent
+    #[arg(long, value_name = "FILE|-")]
+    file: Option<PathBuf>,
+    /// Show only records of one incarnation of the cluster: `id#genesis`, or the genesis alone
+    #[arg(long, value_name = "GENESIS")]
+    cluster: Option<String>,
+    #[command(flatten)]
+    source: ReadOptions,
+    #[command(flatten)]
+    page: PageOptions,
+}
+
+impl List {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let body = self.file.as_deref().map(read_body).transpose()?;
+        let filters = [
+            ("author", self.author.map(|author| author.to_string())),
+            ("from", self.from),
+            ("to", self.to),
+            ("body", body.map(|body| Digest::of(&body).to_string())),
+            ("cluster", self.cluster.as_deref().map(query_text)),
+        ];
+        let query: String =
+            filters.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", value?))).collect();
+        let api = self.source.with_level(self.source.connection.node_api()?);
+        let answer = api.get(&(self.page.route("/v1/records")? + &query)).await?;
+        let none = if query.is_empty() { "no sealed records" } else { "no sealed record matches" };
+        self.source.output().show(&answer, |page| table(page).text(none))?;
+        if self.source.output().output == Format::Table {
+            print_list_notes(&decode(&answer)?);
+            if decode::<RecordsPage>(&answer)?.complete == Some(false) {
+                note("records may be missing here, because this node does not have all; a validator may have more");
+            }
+        }
+        Ok(())
+    }
+}
+
+fn table(page: &RecordsPage) -> Columns {
+    let headings = ["sequence", "digest", "author", "state", "bytes", "ordered", "reason"];
+    let mut columns = Columns::new(&headings).hiding_first(&["ordered"]);
+    for record in &page.records {
+        columns.row([
+            field(&record.sequence),
+            field(&record.digest),
+            short(&record.author),
+            field(&record.state),
+            body_of(record).map_or_else(|| NONE.into(), |body| body.len().to_string()),
+            time(record.ordered_ms),
+            reason_of(record.certificate.as_ref()).to_owned(),
+        ]);
+    }
+    columns
+}

@@ -1,0 +1,201 @@
+//! Counts the copies of the sealed records. Each validator reports its [`Holdings`] to every super. The reports are
+//! not in the state, because they change with each batch.
+
+use alloc::collections::BTreeMap;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::past::{PastRecords, RecordFacts};
+use super::record_set::RecordSet;
+use super::validators::{Validator, least_quorum};
+use crate::{LogIndex, NodeId, State};
+
+/// Most seals after a report whose signers are looked up. Reports are about a second old.
+const RECENT_SEALS: usize = 4_096;
+/// A validator that has not reported a new batch this long after its order lacks it, ms.
+const IN_FLIGHT_MS: u64 = 5_000;
+
+/// What a node has of the sealed records of all incarnations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Holdings {
+    #[n(0)]
+    pub stored: RecordSet,
+    /// The records that the node does not want, because they are beyond its limits.
+    #[n(1)]
+    pub deleted: RecordSet,
+    /// The sets cover all seals of the current incarnation up to this log index, and may cover later ones.
+    #[n(2)]
+    pub as_of: LogIndex,
+}
+
+/// What a super has received on a validator's latest stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StorageReport {
+    /// `None` if its release sends none.
+    pub holdings: Option<Holdings>,
+    /// The last seal before the validator's first gap, which all releases send.
+    pub stored_to: LogIndex,
+    /// The cluster's last seal when the stream began. The validator has had the same disk since.
+    pub connected_at: LogIndex,
+    pub is_connected: bool,
+}
+
+/// What one validator of the set has.
+#[derive(Clone, Debug, Default)]
+struct ValidatorCopy {
+    /// The records that it is known to store.
+    stored: RecordSet,
+    deleted: RecordSet,
+    /// The latest records, which it has had no time to report.
+    in_flight: RecordSet,
+    /// Whether it may store more than that.
+    is_unknown: bool,
+    is_connected: bool,
+}
+
+/// The numbers of records that one validator stores and lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ValidatorCounts {
+    pub stored: u64,
+    /// Records beyond its limits, and records that are given up and have no copy, do not count.
+    pub missing: u64,
+}
+
+/// The copies of all sealed records at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Copies {
+    sealed: RecordSet,
+    given_up: RecordSet,
+    validators: BTreeMap<NodeId, ValidatorCopy>,
+}
+
+impl Copies {
+    /// `now_ms` is the cluster's time.
+    pub fn count(state: &State, reports: &BTreeMap<NodeId, StorageReport>, now_ms: u64) -> Self {
+        // A validator that is added after a restore may bring the records of earlier incarnations.
+        let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
+        let copy = |row: &Validator| match reports.get(&row.node) {
+            Some(report) => (row.node, ValidatorCopy::of(state, row.node, report, now_ms)),
+            None => (row.node, ValidatorCopy { is_unknown: row.has_connected || has_past, ..ValidatorCopy::default() }),
+        };
+        let validators: BTreeMap<_, _> = state.validators.set.iter().map(copy).collect();
+        // After a restore, the validators can have records that the state does not know.
+        let stored = validators.values().flat_map(|copy| copy.stored.ranges());
+        let earlier: RecordSet = stored.filter(|(genesis, _)| *genesis != state.meta.cluster.genesis).collect();
+        let mut copies =
+            Self { sealed: state.sealed_records().union(&earlier), given_up: state.given_up_records(), validators };
+        for copy in copies.validators.values_mut() {
+            copy.stored = copies.sealed.clone().intersection(&copy.stored);
+        }
+        copies
+    }
+
+    /// The number of sealed records of all incarnations.
+    pub fn sealed(&self) -> u64 {
+        self.sealed.len()
+    }
+
+    /// The number of copies that each record should have: as many as a quorum stores before it signs.
+    pub fn wanted(&self) -> usize {
+        least_quorum(self.validators.len())
+    }
+
+    /// `None` while it is unknown what the validator has.
+    pub fn counts_of(&self, node: &NodeId) -> Option<ValidatorCounts> {
+        let copy = self.validators.get(node).filter(|copy| !copy.is_unknown)?;
+        let wanted = self.sealed.clone().without(&self.excused()).without(&copy.deleted).without(&copy.in_flight);
+        Some(ValidatorCounts { stored: copy.stored.len(), missing: wanted.without(&copy.stored).len() })
+    }
+
+    /// The records that no validator stores, although none has deleted them. Nothing counts as lost while it is
+    /// unknown what a validator has.
+    pub fn lost(&self) -> RecordSet {
+        if self.validators.values().any(|copy| copy.is_unknown) {
+            return RecordSet::default();
+        }
+        self.sealed.clone().without(&self.stored()).without(&self.excused())
+    }
+
+    /// The records with at least one copy, but fewer than [`Self::wanted`]. A validator counts if it has deleted a
+    /// record by its limits, and if it is unknown what it has.
+    pub fn scarce(&self) -> RecordSet {
+        // Entry i has the records for which more than i validators count.
+        let mut more_than = vec![RecordSet::default(); self.wanted()];
+        for copy in self.validators.values() {
+            let mut carried =
+                if copy.is_unknown { self.sealed.clone() } else { copy.stored.clone().union(&copy.deleted) };
+            for level in &mut more_than {
+                let again = carried.clone().intersection(level);
+                *level = carried.union(level);
+                carried = again;
+            }
+        }
+        self.stored().without(&more_than.pop().unwrap_or_default())
+    }
+
+    /// The records that this validator has, or may have, and no other connected one stores.
+    pub fn last_copies(&self, node: &NodeId) -> RecordSet {
+        let Some(leaving) = self.validators.get(node) else { return RecordSet::default() };
+        let mut own = leaving.stored.clone();
+        if leaving.is_unknown {
+            own = self.sealed.clone().without(&self.excused());
+        }
+        let others = self.validators.iter().filter(|(other, copy)| *other != node && copy.is_connected);
+        others.fold(own, |own, (_, copy)| own.without(&copy.stored))
+    }
+
+    /// What the state must remember, so that the count stays right when these validators have left.
+    pub fn facts(&self) -> RecordFacts {
+        let deleted = self.deleted().intersection(&self.sealed).without(&self.stored());
+        // As long as all validators report the deletion themselves, the log needs no entry for each deleted batch.
+        let reporting = self.validators.values().filter(|copy| copy.is_connected && !copy.is_unknown);
+        let given_up =
+            reporting.fold(RecordSet::default(), |all, copy| all.union(&deleted.clone().without(&copy.deleted)));
+        let past = PastRecords { sealed: self.sealed.clone(), given_up, ..PastRecords::default() };
+        RecordFacts { sets: Vec::new(), past }
+    }
+
+    fn stored(&self) -> RecordSet {
+        self.validators.values().fold(RecordSet::default(), |all, copy| all.union(&copy.stored))
+    }
+
+    fn deleted(&self) -> RecordSet {
+        self.validators.values().fold(RecordSet::default(), |all, copy| all.union(&copy.deleted))
+    }
+
+    /// The records that have no copy on purpose.
+    fn excused(&self) -> RecordSet {
+        self.deleted().union(&self.given_up).without(&self.stored())
+    }
+}
+
+impl ValidatorCopy {
+    fn of(state: &State, node: NodeId, report: &StorageReport, now_ms: u64) -> Self {
+        let genesis = state.meta.cluster.genesis;
+        let is_connected = report.is_connected;
+        let Some(Holdings { stored, deleted, as_of }) = report.holdings.clone() else {
+            // An earlier release tells only whether it has caught up with the current incarnation.
+            let last = if report.stored_to >= report.connected_at { state.meta.records.sequence } else { 0 };
+            return Self {
+                stored: RecordSet::of(genesis, 1..=last),
+                is_unknown: true,
+                is_connected,
+                ..Self::default()
+            };
+        };
+        let mut copy = Self { stored, deleted, is_connected, ..Self::default() };
+        let covered = as_of.max(report.connected_at);
+        let recent = state.record_index.seals.iter().rev().take_while(|(at, _)| **at > covered).take(RECENT_SEALS);
+        for batch in recent.filter_map(|(_, number)| state.batches.get(number)) {
+            // A validator stores a batch before it signs.
+            if batch.sealed.iter().flat_map(|seal| &seal.signatures).any(|(signer, _)| *signer == node) {
+                copy.stored.insert(genesis, batch.sequences());
+            } else if is_connected && now_ms < batch.ordered_ms.saturating_add(IN_FLIGHT_MS) {
+                copy.in_flight.insert(genesis, batch.sequences());
+            }
+        }
+        copy
+    }
+}

@@ -1,0 +1,191 @@
+//! What the cluster remembers of records beyond its batches: who signed in earlier incarnations, which records they
+//! sealed, and which records are gone for good.
+//!
+//! A restore takes these facts from the backup and from the files that survived. The validators know what followed,
+//! so the leader adds that later.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::record_set::RecordSet;
+use super::validators::Validators;
+use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
+use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, Genesis, NodeId, Rejection, Reply, Rule, State};
+
+/// The sets of validators of an earlier incarnation of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EarlierSets {
+    /// Genesis of that incarnation.
+    #[n(0)]
+    pub genesis: Genesis,
+    /// The keys of each set, by version, the newest last.
+    #[n(1)]
+    pub sets: Vec<(u64, Vec<NodeId>)>,
+}
+
+/// Stored from [`Rule::KeptRecords`] on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PastRecords {
+    /// The supers of earlier incarnations. A directory that one of them has signed proves the sets of its incarnation.
+    #[n(0)]
+    pub supers: BTreeSet<NodeId>,
+    /// The records that earlier incarnations have sealed.
+    #[n(1)]
+    pub sealed: RecordSet,
+    /// The records that need no copy: validators have deleted them by their limits, or an admin has accepted their loss.
+    #[n(2)]
+    pub given_up: RecordSet,
+}
+
+/// Facts to add: [`Command::AddRecordFacts`](crate::Command::AddRecordFacts). They never replace a known set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RecordFacts {
+    #[n(0)]
+    pub sets: Vec<EarlierSets>,
+    #[n(1)]
+    pub past: PastRecords,
+}
+
+impl Validators {
+    /// The earlier sets that a restore before [`Rule::KeptRecords`] stores: these sets, which belong to the incarnation
+    /// with this genesis, and those of the incarnations before it. At most [`VALIDATOR_SETS`], the newest ones.
+    pub(crate) fn newest_earlier_sets(&self, genesis: Genesis) -> Option<Vec<EarlierSets>> {
+        let mut earlier = self.earlier.clone().unwrap_or_default();
+        earlier.push(EarlierSets { genesis, sets: self.sets.clone() });
+        let mut left = VALIDATOR_SETS;
+        for incarnation in earlier.iter_mut().rev() {
+            let over = incarnation.sets.len().saturating_sub(left);
+            incarnation.sets.drain(..over);
+            left -= incarnation.sets.len();
+        }
+        earlier.retain(|incarnation| !incarnation.sets.is_empty());
+        Some(earlier).filter(|earlier| !earlier.is_empty())
+    }
+
+    /// Refuses further sets with `more` keys beyond [`VALIDATOR_KEYS`].
+    pub(super) fn check_keys(&self, more: usize) -> Result<(), Rejection> {
+        let earlier = self.earlier.iter().flatten().flat_map(|incarnation| &incarnation.sets);
+        if count_keys(self.sets.iter().chain(earlier)) + more > VALIDATOR_KEYS {
+            return Err(Rejection::Full { what: format!("all sets of validators: at most {VALIDATOR_KEYS} keys") });
+        }
+        Ok(())
+    }
+
+    fn earlier_of(&self, genesis: Genesis) -> Option<&EarlierSets> {
+        self.earlier.iter().flatten().find(|incarnation| incarnation.genesis == genesis)
+    }
+
+    pub(crate) fn add_facts(&mut self, facts: RecordFacts) {
+        for EarlierSets { genesis, sets } in facts.sets.into_iter().filter(|new| !new.sets.is_empty()) {
+            let earlier = self.earlier.get_or_insert_default();
+            match earlier.iter_mut().find(|known| known.genesis == genesis) {
+                Some(known) => {
+                    // The sort is stable, so a known set stays.
+                    known.sets.extend(sets);
+                    known.sets.sort_by_key(|(version, _)| *version);
+                    known.sets.dedup_by_key(|(version, _)| *version);
+                }
+                None => earlier.push(EarlierSets { genesis, sets }),
+            }
+        }
+        let PastRecords { mut supers, sealed, given_up } = self.past.take().unwrap_or_default();
+        supers.extend(facts.past.supers);
+        let (sealed, given_up) = (sealed.union(&facts.past.sealed), given_up.union(&facts.past.given_up));
+        self.past = Some(PastRecords { supers, sealed, given_up });
+    }
+}
+
+/// A set without keys counts as one, because it takes space too.
+fn count_keys<'a>(sets: impl Iterator<Item = &'a (u64, Vec<NodeId>)>) -> usize {
+    sets.map(|(_, keys)| keys.len().max(1)).sum()
+}
+
+impl State {
+    /// All records that this incarnation and the earlier ones are known to have sealed.
+    pub fn sealed_records(&self) -> RecordSet {
+        let genesis = self.meta.cluster.genesis;
+        let mut sealed = RecordSet::of(genesis, 1..=self.meta.records.sequence);
+        self.pending_batches().for_each(|batch| sealed.remove(genesis, batch.sequences()));
+        self.validators.past.iter().fold(sealed, |sealed, past| sealed.union(&past.sealed))
+    }
+
+    /// See [`PastRecords::given_up`].
+    pub fn given_up_records(&self) -> RecordSet {
+        self.validators.past.as_ref().map(|past| past.given_up.clone()).unwrap_or_default()
+    }
+
+    /// What a cluster that is restored from this state must remember.
+    pub(crate) fn record_facts(&self) -> RecordFacts {
+        let mut sets = self.validators.earlier.clone().unwrap_or_default();
+        sets.push(EarlierSets { genesis: self.meta.cluster.genesis, sets: self.validators.sets.clone() });
+        let mut past = self.validators.past.clone().unwrap_or_default();
+        past.supers.extend(self.meta.seats.iter().map(|row| row.holder.node));
+        past.sealed = self.sealed_records();
+        RecordFacts { sets, past }
+    }
+
+    /// Whether a directory with this signer proves the sets of an earlier incarnation. A validator's word would not
+    /// do: with an invented set, it could forge records.
+    pub fn vouches_for_sets(&self, signer: NodeId) -> bool {
+        self.meta.has_seat(signer) || self.validators.past.as_ref().is_some_and(|past| past.supers.contains(&signer))
+    }
+
+    /// The part of the facts that this state lacks; `None` if it has them all. Facts about the sets and seals of the
+    /// current incarnation are left out, because its log has those.
+    pub fn new_record_facts(&self, mut facts: RecordFacts) -> Option<RecordFacts> {
+        let (current, validators) = (self.meta.cluster.genesis, &self.validators);
+        for new in &mut facts.sets {
+            let known = validators.earlier_of(new.genesis).map_or(&[][..], |known| &known.sets);
+            let versions: BTreeSet<u64> = known.iter().map(|(version, _)| *version).collect();
+            new.sets.retain(|(version, _)| !versions.contains(version));
+        }
+        facts.sets.retain(|new| new.genesis != current && !new.sets.is_empty());
+        let known = validators.past.clone().unwrap_or_default();
+        let PastRecords { supers, sealed, given_up } = facts.past;
+        let sealed = sealed.ranges().filter(|(genesis, _)| *genesis != current).collect::<RecordSet>();
+        facts.past = PastRecords {
+            supers: &supers - &known.supers,
+            sealed: sealed.without(&known.sealed),
+            given_up: given_up.without(&known.given_up),
+        };
+        (facts != RecordFacts::default()).then_some(facts)
+    }
+
+    pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, fx: &mut Effects) -> Result<Reply, Rejection> {
+        self.require(Rule::KeptRecords)?;
+        let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
+        let keys = count_keys(facts.sets.iter().flat_map(|incarnation| &incarnation.sets));
+        if keys > 0 {
+            self.validators.check_keys(keys)?;
+        }
+        let ranges = |past: &PastRecords| past.sealed.ranges().len() + past.given_up.ranges().len();
+        if self.validators.past.as_ref().map_or(0, ranges) + ranges(&facts.past) > RECORD_RANGES {
+            return Err(Rejection::Full { what: format!("the list of past records: at most {RECORD_RANGES} ranges") });
+        }
+        self.validators.add_facts(facts);
+        self.store_validators(fx);
+        Ok(Reply::Done)
+    }
+
+    /// An admin accepts that no validator has these records.
+    pub(crate) fn accept_loss(
+        &mut self,
+        lost: &RecordSet,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let given_up = lost.clone().intersection(&self.sealed_records()).without(&self.given_up_records());
+        let count = given_up.len();
+        let past = PastRecords { given_up, ..PastRecords::default() };
+        self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, fx)?;
+        if count > 0 {
+            decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), fx);
+        }
+        Ok(Reply::Changed { count })
+    }
+}

@@ -1,0 +1,127 @@
+//! Searches the records of one cluster incarnation: in this node's store, and on the validators if that lacks some.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use kernel::LogIndex;
+use kernel::records::record_set::RecordSet;
+use kernel::records::sealed_batch::Proofs;
+use store::{Records, Seek, StoreError};
+use wire::records::{RecordQuery, SearchPage, record_with_shared_proofs};
+
+use crate::sync::RecordSync;
+
+/// After an upgrade, a search helps to index the stored records for this time. Then it counts as incomplete.
+const INDEX_WAIT: Duration = Duration::from_secs(2);
+
+impl RecordSync {
+    /// Searches this node's store. The page ends once its records and proofs have about `max_bytes`. It reads the disk.
+    pub fn search_store(&self, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
+        let Some(store) = self.stores().get(query.genesis) else {
+            return Ok(SearchPage { is_complete: self.has_all_for(query, None, None)?, ..SearchPage::default() });
+        };
+        let (mut is_indexed, start) = (query.filter.author.is_none() && query.filter.body.is_none(), Instant::now());
+        while !is_indexed && start.elapsed() < INDEX_WAIT {
+            is_indexed = !store.index_more()?;
+        }
+        let (mut page, mut bytes) = (SearchPage::default(), 0);
+        let (mut proofs, mut first_beyond) = (None::<(LogIndex, Proofs)>, None);
+        let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
+        store.search(&query.filter, seek, &mut |batch, position| {
+            if page.records.len() >= query.limit || bytes > max_bytes {
+                first_beyond = Some(batch.first_sequence().saturating_add(position.into()));
+                return ControlFlow::Break(());
+            }
+            proofs.take_if(|(at, _)| *at != batch.log_index);
+            let (_, proofs) = proofs.get_or_insert_with(|| (batch.log_index, batch.proofs()));
+            if let Some(found) = record_with_shared_proofs(batch, proofs, position) {
+                bytes += found.bytes();
+                page.records.push(found);
+            }
+            ControlFlow::Continue(())
+        })?;
+        page.has_more = first_beyond.is_some();
+        page.is_complete = is_indexed && self.has_all_for(query, Some(&store), first_beyond)?;
+        Ok(page)
+    }
+
+    /// Whether this node has every sealed record that a search would have found before the sequence number `until`.
+    fn has_all_for(
+        &self,
+        query: &RecordQuery,
+        store: Option<&Records>,
+        until: Option<u64>,
+    ) -> Result<bool, StoreError> {
+        let own = self.stores().holdings()?;
+        let mut lacking = self.missing(&own);
+        let oldest_ms = store.map(Records::oldest_ms).transpose()?.flatten();
+        // The deleted records are older than the stored ones.
+        if oldest_ms.zip(query.filter.from_ms).is_none_or(|(oldest_ms, from_ms)| from_ms <= oldest_ms) {
+            lacking = lacking.union(&own.deleted);
+        }
+        if !self.is_current() && query.genesis == self.stores().current().genesis() {
+            let newest = store.map(Records::totals).transpose()?.and_then(|totals| totals.last_sequence);
+            lacking.insert(query.genesis, newest.unwrap_or(0).saturating_add(1)..=u64::MAX);
+        }
+        let searched = if query.is_backward {
+            until.unwrap_or(0)..=query.from.saturating_sub(1)
+        } else {
+            query.from.saturating_add(1)..=until.unwrap_or(u64::MAX)
+        };
+        Ok(RecordSet::of(query.genesis, searched).intersection(&lacking).is_empty())
+    }
+}
+
+/// Joins the answers of several nodes to one query. Each may have records that the others lack.
+pub(crate) fn merge_pages(query: &RecordQuery, pages: Vec<SearchPage>) -> SearchPage {
+    // The rank of a record in the direction of the query.
+    let rank = |sequence: u64| sequence.abs_diff(query.from);
+    let (mut all, mut known_to) = (BTreeMap::new(), u64::MAX);
+    let mut merged = SearchPage::default();
+    for page in pages {
+        merged.is_complete |= page.is_complete;
+        merged.has_more |= page.has_more;
+        // Beyond its last record, nothing is known of a page that goes on.
+        if let Some(last) = page.records.last().filter(|_| page.has_more) {
+            known_to = known_to.min(rank(last.proof.sequence()));
+        }
+        for found in page.records {
+            all.entry(rank(found.proof.sequence())).or_insert(found);
+        }
+    }
+    let count = all.len();
+    merged.records =
+        all.into_iter().take_while(|(rank, _)| *rank <= known_to).map(|(_, found)| found).take(query.limit).collect();
+    merged.has_more |= merged.records.len() < count;
+    merged
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::records::filter::RecordFilter;
+    use wire::records::record_with_proof;
+
+    use super::*;
+    use crate::testing::{GENESIS, batch};
+
+    #[test]
+    fn merged_pages_end_where_one_of_them_is_cut_off() {
+        let page = |numbers: &[u64], has_more, is_complete| {
+            let records =
+                numbers.iter().filter_map(|number| record_with_proof(&batch(GENESIS, *number, 1), 0)).collect();
+            SearchPage { records, has_more, is_complete }
+        };
+        let merge = |from, is_backward, limit, pages| {
+            let query = RecordQuery { genesis: GENESIS, filter: RecordFilter::default(), from, is_backward, limit };
+            let merged = merge_pages(&query, pages);
+            (merged.records.iter().map(|found| found.proof.sequence()).collect(), merged.has_more, merged.is_complete)
+        };
+        let (own, short) = (page(&[1, 7, 9], false, false), page(&[2, 7, 8], true, true));
+        assert_eq!(merge(0, false, 9, vec![own.clone(), short.clone()]), (vec![1, 2, 7, 8], true, true));
+        assert_eq!(merge(0, false, 2, vec![own.clone(), short]), (vec![1, 2], true, true));
+        assert_eq!(merge(0, false, 9, vec![own, page(&[3], false, false)]), (vec![1, 3, 7, 9], false, false));
+        let backward = vec![page(&[9, 2], false, false), page(&[8, 5], true, true)];
+        assert_eq!(merge(u64::MAX, true, 9, backward), (vec![9, 8, 5], true, true));
+    }
+}

@@ -1,0 +1,120 @@
+//! A node's stores of records, one for each cluster incarnation. A restore begins an incarnation, which numbers its
+//! records from the start. Everything else treats all of them alike.
+
+mod open;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use kernel::records::copies::Holdings;
+use kernel::{Digest, Genesis};
+pub use open::has_files;
+use parking_lot::Mutex;
+use store::{Disk, RecordTotals, Records, StoreError};
+use wire::records::{RecordWithProof, record_with_proof};
+
+use crate::retention::RetentionLimits;
+
+/// The open stores of a node. Clones share them.
+#[derive(Clone, Debug)]
+pub struct RecordStores {
+    /// `None` if new stores are kept in memory.
+    folder: Option<PathBuf>,
+    current: Arc<Records>,
+    earlier: Arc<Mutex<BTreeMap<Genesis, Arc<Records>>>>,
+    /// Held while a store is created, which must not block the readers.
+    creating: Arc<Mutex<()>>,
+}
+
+impl RecordStores {
+    /// Opens the stores in a data folder, and applies the limits.
+    pub async fn open(folder: &Path, genesis: Genesis, limits: RetentionLimits) -> Result<Self, StoreError> {
+        let path = folder.to_owned();
+        let opening = tokio::task::spawn_blocking(move || {
+            let mut current = open::current(&path, genesis)?;
+            let mut earlier = open::all_earlier(&path);
+            limits.shrink(&mut earlier, &mut current);
+            for records in earlier.iter().chain([&current]) {
+                if let Err(error) = records.verify_in_background() {
+                    tracing::warn!(%error, "cannot verify the stored records; each is verified when it is read");
+                }
+            }
+            Ok(Self::new(Some(path), current, earlier))
+        });
+        opening.await.map_err(|error| StoreError::CannotOpen { path: folder.into(), source: error.into() })?
+    }
+
+    /// Opens the current store on a disk of its own. Records of earlier incarnations go into memory.
+    pub fn on_disk(disk: &Disk, genesis: Genesis) -> Result<Self, StoreError> {
+        Ok(Self::new(None, Records::open(disk, genesis)?, Vec::new()))
+    }
+
+    fn new(folder: Option<PathBuf>, current: Records, earlier: Vec<Records>) -> Self {
+        let earlier = earlier.into_iter().map(|records| (records.genesis(), Arc::new(records))).collect();
+        Self { folder, current: Arc::new(current), earlier: Arc::new(Mutex::new(earlier)), creating: Arc::default() }
+    }
+
+    pub const fn current(&self) -> &Arc<Records> {
+        &self.current
+    }
+
+    /// All stores, the current one last.
+    pub fn all(&self) -> Vec<Arc<Records>> {
+        self.earlier.lock().values().chain([&self.current]).cloned().collect()
+    }
+
+    pub fn get(&self, genesis: Genesis) -> Option<Arc<Records>> {
+        self.all().into_iter().find(|records| records.genesis() == genesis)
+    }
+
+    pub(crate) fn get_or_create(&self, genesis: Genesis) -> Result<Arc<Records>, StoreError> {
+        let _creating = self.creating.lock();
+        if let Some(records) = self.get(genesis) {
+            return Ok(records);
+        }
+        let records = Arc::new(match &self.folder {
+            Some(folder) => open::earlier(folder, genesis)?,
+            None => Records::open(&Disk::memory(), genesis)?.into_earlier(),
+        });
+        self.earlier.lock().insert(genesis, Arc::clone(&records));
+        Ok(records)
+    }
+
+    /// Why records cannot be stored; see [`Records::failure`].
+    pub fn failure(&self) -> Option<String> {
+        self.all().iter().rev().find_map(|records| records.failure())
+    }
+
+    pub fn holdings(&self) -> Result<Holdings, StoreError> {
+        let mut all = self.current.holdings()?;
+        for records in self.all().iter().rev().skip(1) {
+            let Holdings { stored, deleted, as_of: _ } = records.holdings()?;
+            all.stored = stored.union(&all.stored);
+            all.deleted = deleted.union(&all.deleted);
+        }
+        Ok(all)
+    }
+
+    /// The numbers and bytes of all stores, with the positions of the current one.
+    pub fn totals(&self) -> Result<RecordTotals, StoreError> {
+        let mut all = self.current.totals()?;
+        for records in self.all().iter().rev().skip(1) {
+            let totals = records.totals()?;
+            all.records += totals.records;
+            all.batches += totals.batches;
+            all.bytes += totals.bytes;
+        }
+        Ok(all)
+    }
+
+    /// Finds a record of any incarnation by its digest.
+    pub fn find(&self, digest: &Digest) -> Result<Option<RecordWithProof>, StoreError> {
+        for records in self.all().iter().rev() {
+            if let Some((batch, index)) = records.by_digest(digest)? {
+                return Ok(record_with_proof(&batch, index));
+            }
+        }
+        Ok(None)
+    }
+}

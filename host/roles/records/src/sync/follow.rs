@@ -1,0 +1,77 @@
+//! A follower's stream of new batches. After a broken stream, the end of its turn or a restart, the node resumes after
+//! its newest batch. Whatever a validator leaves out becomes a gap, and holds nothing up.
+
+use std::time::Duration;
+
+use config::PeerAddress;
+use net::retry::RetryDelay;
+use tokio::time::sleep;
+use wire::records::Wanted;
+
+use super::stream::{StreamEnd, StreamReader};
+use super::{RecordSync, random_start};
+
+/// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Wait after a turn. It doubles up to `MAX_TURN_DELAY` while no validator has a place in its queue.
+const FIRST_TURN_DELAY: Duration = Duration::from_secs(1);
+const MAX_TURN_DELAY: Duration = Duration::from_secs(60);
+
+impl RecordSync {
+    /// Never returns.
+    pub(super) async fn follow(&self) {
+        let (mut reader, mut next) = (StreamReader::new(self), random_start());
+        let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+        let mut turn = RetryDelay::new(FIRST_TURN_DELAY, MAX_TURN_DELAY);
+        // The number of consecutive streams that gave nothing, and whether one of them was at a stream limit.
+        let (mut failures, mut was_at_limit) = (0, false);
+        loop {
+            let validators = self.wait_for_validators().await;
+            let Some(to) = validators.get(next % validators.len()) else { continue };
+            let end = self.follow_one(&mut reader, to).await;
+            // Try all other validators before this one is tried again.
+            next = next.wrapping_add(1);
+            if end == StreamEnd::Finished || reader.has_new {
+                retry.reset();
+                turn.reset();
+                (failures, was_at_limit) = (0, false);
+                sleep(if end == StreamEnd::Finished { FIRST_TURN_DELAY } else { Duration::ZERO }).await;
+                continue;
+            }
+            failures += 1;
+            was_at_limit |= end == StreamEnd::AtLimit;
+            if failures >= validators.len() {
+                sleep(if was_at_limit { turn.after_failure() } else { retry.after_failure() }).await;
+                (failures, was_at_limit) = (0, false);
+            }
+        }
+    }
+
+    async fn follow_one(&self, reader: &mut StreamReader<'_>, to: &PeerAddress) -> StreamEnd {
+        let mut end = StreamEnd::Resized;
+        while end == StreamEnd::Resized {
+            end = match self.stores.current().newest_seal() {
+                Ok(newest) => reader.read(to, &Wanted::After(newest)).await,
+                // The task that reopens the store logs its failure.
+                Err(_) => StreamEnd::Failed,
+            };
+        }
+        self.state.lock().is_current = false;
+        end
+    }
+
+    async fn wait_for_validators(&self) -> Vec<PeerAddress> {
+        let mut directory = self.directory.clone();
+        loop {
+            directory.mark_unchanged();
+            let validators = self.validators();
+            if !validators.is_empty() {
+                return validators;
+            }
+            if directory.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Fills a node's gaps. The directory says which records are sealed. If some are missing here, the node asks each
+//! validator what it stores, and copies them from any that has them. A node without gaps asks only once an hour.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::PeerAddress;
+use futures_util::future::join_all;
+use kernel::records::copies::Holdings;
+use kernel::records::record_set::RecordSet;
+use net::retry::RetryDelay;
+use store::StoreError;
+use tokio::time::{Instant, sleep, sleep_until};
+use wire::records::Wanted;
+
+use super::stream::{StreamEnd, StreamReader};
+use super::{AskError, RecordSync, SyncMode, random_start};
+
+/// The first wait before a gap is tried again. It doubles up to the limit of the node's role: followers are many.
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const MAX_VALIDATOR_DELAY: Duration = Duration::from_secs(10);
+const MAX_FOLLOWER_DELAY: Duration = Duration::from_secs(120);
+/// Time between two looks at the validators without a known gap. One may have imported records that were given up.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Time between two looks at the node's own gaps.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Attempts after a reported gap. The other validators may not have stored that batch yet, and supers of an earlier
+/// release list no sealed records.
+const ATTEMPTS_PER_GAP: u32 = 3;
+/// A gap holds back the streams of newer records for this time, or up to twice as long. Most gaps are filled by then,
+/// and the streams stay in order.
+const GAP_WAIT: Duration = Duration::from_secs(3);
+
+impl RecordSync {
+    /// Never returns.
+    pub(super) async fn repair(&self) {
+        let is_validator = self.mode == SyncMode::Validator;
+        let max_delay = if is_validator { MAX_VALIDATOR_DELAY } else { MAX_FOLLOWER_DELAY };
+        let (mut retry, mut reader) = (RetryDelay::new(FIRST_RETRY_DELAY, max_delay), StreamReader::new(self));
+        // A validator may have missed batches while it was offline. A follower's stream brings those.
+        let mut attempts_due = u32::from(is_validator);
+        let (mut earliest, mut latest) = (Instant::now(), Instant::now() + SURVEY_INTERVAL);
+        let mut asked = Vec::new();
+        self.directory.clone().wait_for(Option::is_some).await.ok();
+        loop {
+            let validators = self.validators();
+            let has_gaps = self.repairable().is_ok_and(|wanted| !wanted.is_empty());
+            if !has_gaps && attempts_due == 0 || validators != asked {
+                retry.reset();
+                earliest = Instant::now();
+            }
+            let now = Instant::now();
+            if now >= latest || now >= earliest && (has_gaps || attempts_due > 0) {
+                if self.fill_gaps(&mut reader, &validators).await {
+                    retry.reset();
+                }
+                attempts_due = attempts_due.saturating_sub(1);
+                earliest = Instant::now() + retry.after_failure();
+                latest = Instant::now() + SURVEY_INTERVAL;
+                self.state.lock().is_current |= is_validator;
+                // This limits the rate, however often gaps are reported.
+                sleep(FIRST_RETRY_DELAY).await;
+            }
+            asked = validators;
+            let next_check = Instant::now() + CHECK_INTERVAL;
+            tokio::select! {
+                () = self.gap.notified() => {
+                    attempts_due = ATTEMPTS_PER_GAP;
+                    retry.reset();
+                    earliest = Instant::now();
+                }
+                () = sleep_until(if has_gaps || attempts_due > 0 { earliest.min(next_check) } else { next_check }) => {}
+            }
+        }
+    }
+
+    /// The missing records, without those that a follower's stream is still to bring.
+    fn repairable(&self) -> Result<RecordSet, StoreError> {
+        let (own, genesis) = (self.stores.holdings()?, self.cluster.genesis);
+        let mut missing = self.missing(&own);
+        if self.mode == SyncMode::Follower && !self.is_current() {
+            let newest = own.stored.within(genesis).ranges().next_back().map_or(0, |(_, range)| *range.end());
+            missing.remove(genesis, newest.saturating_add(1)..=u64::MAX);
+        }
+        Ok(missing)
+    }
+
+    /// Asks the validators what they store, and copies what is missing here. Returns whether anything was.
+    async fn fill_gaps(&self, reader: &mut StreamReader<'_>, validators: &[PeerAddress]) -> bool {
+        let mut answers: Vec<_> =
+            validators.iter().zip(join_all(validators.iter().map(|to| self.holdings_of(to))).await).collect();
+        let mut offered = Holdings::default();
+        for holdings in answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()) {
+            offered.stored = offered.stored.union(&holdings.stored);
+            offered.deleted = offered.deleted.union(&holdings.deleted);
+        }
+        self.state.lock().offered = offered;
+        answers.rotate_left(random_start().checked_rem(validators.len()).unwrap_or(0));
+        let mut has_copied = false;
+        for (to, answer) in answers {
+            match answer {
+                Ok(holdings) => has_copied |= self.copy_from(reader, to, &holdings.stored).await,
+                // Such a validator can only send everything after a seal. A follower's own stream asks for that.
+                Err(AskError::TooOld) if self.mode == SyncMode::Validator => {
+                    let after = *self.feed.complete_to().borrow();
+                    if self.stores.current().newest_seal().is_ok_and(|newest| after < newest) || !has_copied {
+                        reader.read(to, &Wanted::After(after)).await;
+                        has_copied |= reader.has_new;
+                    }
+                }
+                Err(why) => tracing::debug!(validator = %to, why = why.to_string(), "no list of stored records"),
+            }
+        }
+        has_copied
+    }
+
+    /// Copies the missing records among those that a validator stores. Returns whether it has copied any.
+    async fn copy_from(&self, reader: &mut StreamReader<'_>, to: &PeerAddress, stored: &RecordSet) -> bool {
+        let mut has_copied = false;
+        while let Some(wanted) = self.repairable().ok().map(|all| all.intersection(stored)).filter(|it| !it.is_empty())
+        {
+            let end = reader.read(to, &Wanted::Only(wanted)).await;
+            has_copied |= reader.has_new;
+            if end != StreamEnd::Resized && !reader.has_new {
+                break;
+            }
+        }
+        has_copied
+    }
+
+    /// Lets the readers of this node pass the gaps that last. Never returns.
+    pub(super) async fn pass_gaps(&self) {
+        loop {
+            let (store, feed) = (Arc::clone(self.stores.current()), self.feed.clone());
+            let newest = store.newest_seal();
+            sleep(GAP_WAIT).await;
+            let passed = tokio::task::spawn_blocking(move || {
+                store.skip_to(newest?)?;
+                feed.publish([], store.complete_to()?);
+                Ok::<_, StoreError>(())
+            });
+            if let Ok(Err(error)) = passed.await {
+                tracing::debug!(%error, "cannot pass a gap in the stored records");
+            }
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Batches for the tests of this crate.
+
+use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
+use kernel::records::record::Record;
+use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
+use kernel::records::tree;
+use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId};
+
+pub(crate) const GENESIS: Genesis = Genesis([1; 16]);
+
+pub(crate) fn record(sequence: u64) -> Record {
+    Record::new(NodeId([4; 32]), sequence.to_be_bytes().into(), None)
+}
+
+/// One of consecutive batches with `count` records each. Its seal has its number as log index. It has no signatures,
+/// because neither the store nor the feed checks them.
+pub(crate) fn batch(genesis: Genesis, number: u64, count: u64) -> SealedBatch {
+    let first_sequence = (number - 1) * count + 1;
+    let records: Vec<SealedRecord> = (first_sequence..first_sequence + count).map(|at| record(at).into()).collect();
+    let verdicts = vec![Verdict::Signed; records.len()];
+    let attestation = Attestation {
+        cluster: ClusterId { id: "lab".into(), genesis },
+        batch: number,
+        attempt: 0,
+        set_version: 1,
+        policy: Digest([2; 32]),
+        first_sequence,
+        count: count as u32,
+        root: tree::root(leaves(first_sequence, records.iter().map(SealedRecord::digest).zip(&verdicts))),
+    };
+    let certificate = Certificate { attestation, signatures: Vec::new(), times: None };
+    let (log_index, previous) = (LogIndex(number), LogIndex(number - 1));
+    SealedBatch { log_index, previous, ordered_ms: 1, certificate, verdicts, records }
+}

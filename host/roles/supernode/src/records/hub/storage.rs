@@ -1,0 +1,109 @@
+//! What validators report about their stored records, and about the sets that signed them before a restore.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use api::directory::{Directory, same_cluster_id};
+use kernel::base::limits::ANCESTORS;
+use kernel::records::copies::{Copies, StorageReport};
+use kernel::records::past::RecordFacts;
+use kernel::{Command, NodeId, Rule, State};
+use wire::records::ValidatorHello;
+
+use super::Hub;
+
+/// Time between the leader's checks for facts that the log lacks.
+const FACTS_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) struct ValidatorStorage {
+    report: StorageReport,
+    /// The facts of each directory of an earlier incarnation, with its signer.
+    directories: Vec<(NodeId, RecordFacts)>,
+}
+
+impl Hub {
+    /// Forgets what the validator reported on an earlier stream, because it may have another disk.
+    pub(super) fn begin_reports(&self, node: NodeId, hello: &ValidatorHello) {
+        let (connected_at, set) =
+            self.inner.group.read(|state| (state.meta.records.sealed_at, state.validators.keys()));
+        let (holdings, stored_to) = (hello.holdings.clone(), hello.stored_up_to);
+        let report = StorageReport { holdings, stored_to, connected_at, is_connected: true };
+        let mut storage = self.inner.storage.lock();
+        storage.retain(|known, _| set.contains(known));
+        storage.insert(node, ValidatorStorage { report, directories: Vec::new() });
+    }
+
+    pub(super) fn update_report(&self, node: NodeId, update: impl FnOnce(&mut StorageReport)) {
+        if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
+            update(&mut storage.report);
+        }
+    }
+
+    pub(super) fn receive_directory(&self, node: NodeId, envelope: &[u8]) {
+        let (directory, signer) = match Directory::open(envelope) {
+            Ok(opened) => opened,
+            Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
+        };
+        let (facts, is_trusted) = self.inner.group.read(|state| {
+            let is_ours = same_cluster_id(&directory.cluster, &state.meta.cluster.id);
+            (state.new_record_facts(directory.record_facts()).filter(|_| is_ours), state.vouches_for_sets(signer))
+        });
+        let Some(facts) = facts else { return };
+        if !is_trusted && !facts.sets.is_empty() {
+            tracing::warn!(
+                validator = %node, cluster = directory.cluster, %signer,
+                "a validator knows sets from before a restore, but the super that signed them is unknown here; their \
+                 records cannot be verified or copied until that super is added again"
+            );
+        }
+        let mut storage = self.inner.storage.lock();
+        if let Some(storage) = storage.get_mut(&node).filter(|storage| storage.directories.len() < ANCESTORS) {
+            storage.directories.push((signer, facts));
+        }
+    }
+
+    /// A function that counts the copies of a state's sealed records, by the reports of this moment. The reports are
+    /// copied, because the hub's locks must not be taken while the state is read.
+    pub fn copy_counter(&self) -> impl Fn(&State) -> Copies + Send + use<> {
+        let (streams, now_ms) = (self.streams(), self.inner.group.now_ms());
+        let current = |(node, storage): (&NodeId, &ValidatorStorage)| {
+            (*node, StorageReport { is_connected: streams.contains(node), ..storage.report.clone() })
+        };
+        let reports: BTreeMap<_, _> = self.inner.storage.lock().iter().map(current).collect();
+        move |state| Copies::count(state, &reports, now_ms)
+    }
+
+    /// While this super leads, proposes the facts about past records that only the validators know.
+    pub(super) async fn log_record_facts(&self) -> Infallible {
+        let (group, mut last_rejection) = (&self.inner.group, None);
+        loop {
+            tokio::time::sleep(FACTS_INTERVAL).await;
+            if group.leadership().borrow().leader != Some(self.inner.node) {
+                continue;
+            }
+            for facts in self.new_record_facts() {
+                // After any other failure, the next check proposes the facts again.
+                if let Ok(Err(rejection)) = group.propose(Command::AddRecordFacts(Box::new(facts))).await
+                    && last_rejection.replace(rejection.clone()).as_ref() != Some(&rejection)
+                {
+                    tracing::warn!(?rejection, "cannot store the validators' facts about past records");
+                }
+            }
+        }
+    }
+
+    fn new_record_facts(&self) -> Vec<RecordFacts> {
+        let count_copies = self.copy_counter();
+        let directories: Vec<_> =
+            self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
+        self.inner.group.read(|state| {
+            if !state.has(Rule::KeptRecords) {
+                return Vec::new();
+            }
+            let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));
+            let all = trusted.map(|(_, facts)| facts).chain([count_copies(state).facts()]);
+            all.filter_map(|facts| state.new_record_facts(facts)).collect()
+        })
+    }
+}

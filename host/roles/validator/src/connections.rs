@@ -1,0 +1,78 @@
+//! The connections on which a collector asks the other validators for their signatures.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use config::PeerAddress;
+use futures_util::future::BoxFuture;
+use kernel::NodeId;
+use net::call::CallError;
+use net::dial::Dialer;
+use parking_lot::Mutex;
+use tonic::transport::Channel;
+use wire::pb::keeper_client::KeeperClient;
+use wire::records::{self, AttestRequest, Attested};
+
+use crate::signer::{SignatureClient, SignatureError};
+
+/// Connections to the other validators, one for each.
+#[derive(Clone)]
+pub struct ValidatorConnections {
+    dialer: Dialer,
+    channels: Arc<Mutex<BTreeMap<NodeId, (String, Channel)>>>,
+}
+
+impl ValidatorConnections {
+    /// Creates the pool. Connections are opened at their first use.
+    pub fn new(dialer: Dialer) -> Self {
+        Self { dialer, channels: Arc::default() }
+    }
+
+    async fn channel(&self, node: NodeId, address: &str) -> Result<Channel, SignatureError> {
+        let known = self.channels.lock().get(&node).cloned();
+        if let Some((_, channel)) = known.filter(|(known_address, _)| known_address == address) {
+            return Ok(channel);
+        }
+        let to = config::parse_address(address)
+            .map_err(|source| SignatureError::Address { address: address.to_owned(), source })?;
+        let (channel, _) = self.dialer.connect(&PeerAddress { key: Some(node), ..to }).await?;
+        let mut channels = self.channels.lock();
+        channels.insert(node, (address.to_owned(), channel.clone()));
+        Ok(channel)
+    }
+
+    fn forget(&self, node: &NodeId) {
+        self.channels.lock().remove(node);
+    }
+
+    async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Attested, SignatureError> {
+        // The connection may have broken since its last use. If so, reconnect and try again once.
+        for _ in 0..2 {
+            let mut client = KeeperClient::new(self.channel(node, &address).await?);
+            match client.attest(records::write_attest_request(&request)).await {
+                Ok(answer) => {
+                    let answer = records::read_attest_answer(answer.into_inner()).map_err(CallError::Malformed)?;
+                    return answer.map_err(SignatureError::Refused);
+                }
+                Err(status) => {
+                    self.forget(&node);
+                    if status.code() != tonic::Code::Unavailable && status.code() != tonic::Code::Unknown {
+                        return Err(CallError::Status(status).into());
+                    }
+                }
+            }
+        }
+        Err(SignatureError::Unreachable)
+    }
+}
+
+impl SignatureClient for ValidatorConnections {
+    fn request_signature(
+        &self,
+        node: NodeId,
+        address: String,
+        request: AttestRequest,
+    ) -> BoxFuture<'static, Result<Attested, SignatureError>> {
+        Box::pin(self.clone().attest(node, address, request))
+    }
+}

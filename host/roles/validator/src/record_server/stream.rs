@@ -1,0 +1,107 @@
+//! Sends sealed batches to one node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kernel::records::record_set::RecordSet;
+use kernel::records::sealed_batch::SealedBatch;
+use kernel::{LogIndex, NodeId};
+use records::feed::{PAGE_BATCHES, PAGE_BYTES};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tonic::Status;
+use wire::pb;
+use wire::records::{SealedPart, Wanted, write_sealed_part};
+
+use super::{RecordServer, read_failed};
+
+/// If no new batch is sealed for this time, the server sends the log index of the last sent batch as a heartbeat.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct BatchStream {
+    pub(super) server: RecordServer,
+    pub(super) node: NodeId,
+    /// `false` for a node of an earlier release, which can verify only whole batches.
+    pub(super) takes_withheld: bool,
+    pub(super) out: mpsc::Sender<Result<pb::SealedPart, Status>>,
+}
+
+impl BatchStream {
+    /// Sends until all wanted batches are sent, or the node may no longer read.
+    pub(super) async fn run(&self, wanted: Wanted) {
+        let sent = match wanted {
+            Wanted::After(after) => self.send_after(after).await,
+            Wanted::Only(records) => self.send_only(records).await,
+        };
+        if let Err(status) = sent {
+            let _gone = self.out.send(Err(status)).await;
+        }
+    }
+
+    async fn send_after(&self, after: LogIndex) -> Result<(), Status> {
+        let store = Arc::clone(self.server.sync.stores().current());
+        let mut reader = self.server.signer.feed().read_after(after, store);
+        // An earlier release takes the first heartbeat for the end of its catching up, and needs none before it is due.
+        let (mut has_caught_up, mut has_sent) = (!self.takes_withheld, false);
+        loop {
+            let wait = if has_caught_up || reader.is_behind() { HEARTBEAT_INTERVAL } else { Duration::ZERO };
+            let page = match timeout(wait, reader.next()).await {
+                Ok(page) => page.map_err(read_failed)?,
+                // A gap or a slow disk must not pass for the end. Without heartbeats, the client goes elsewhere.
+                Err(_) if reader.is_behind() => continue,
+                Err(_) => {
+                    has_caught_up = true;
+                    self.server.readers.check(self.node).await?;
+                    self.send(&SealedPart::SentUpTo(reader.position())).await?;
+                    continue;
+                }
+            };
+            self.server.readers.check(self.node).await?;
+            for batch in page {
+                if self.takes_withheld || batch.records.iter().all(|record| record.whole().is_some()) {
+                    self.send_batch(SealedBatch::clone(&batch)).await?;
+                    has_sent = true;
+                } else if has_sent {
+                    // An earlier release passes a gap only at the start of a stream, so it must begin another one.
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Sends the newest batches first, so that a node with limits can stop when it is full.
+    async fn send_only(&self, records: RecordSet) -> Result<(), Status> {
+        for genesis in self.server.sync.incarnations().into_iter().rev() {
+            let Some(store) = self.server.sync.stores().get(genesis) else { continue };
+            let ranges: Vec<_> = records.within(genesis).ranges().rev().collect();
+            for (_, mut left) in ranges {
+                while !left.is_empty() {
+                    let (store, range) = (Arc::clone(&store), left.clone());
+                    let page =
+                        tokio::task::spawn_blocking(move || store.newest_within(range, PAGE_BYTES, PAGE_BATCHES));
+                    let page = page.await.map_err(read_failed)?.map_err(read_failed)?;
+                    let Some(below) = page.last().and_then(|oldest| oldest.first_sequence().checked_sub(1)) else {
+                        break;
+                    };
+                    left = *left.start()..=below;
+                    self.server.readers.check(self.node).await?;
+                    for batch in page {
+                        self.send_batch(batch).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_batch(&self, mut batch: SealedBatch) -> Result<(), Status> {
+        if self.takes_withheld {
+            batch.withhold_refused();
+        }
+        self.send(&SealedPart::Batch(Box::new(batch))).await
+    }
+
+    async fn send(&self, part: &SealedPart) -> Result<(), Status> {
+        self.out.send(Ok(write_sealed_part(part))).await.map_err(|_| Status::cancelled("the node has disconnected"))
+    }
+}

@@ -1,0 +1,53 @@
+//! What a validator reports to a super about its stored records, beside the work on batches.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kernel::ClusterId;
+use kernel::records::copies::Holdings;
+use net::directory_cache::earlier_directories;
+use records::stores::RecordStores;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+use wire::pb;
+use wire::records::{FromValidator, write_validator_message};
+
+/// Time between two looks at the stores. Only a change is reported.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The reports on one stream.
+pub(crate) struct Reports {
+    pub(crate) out: mpsc::Sender<pb::FromValidator>,
+    pub(crate) stores: RecordStores,
+    /// The holdings in the stream's hello.
+    pub(crate) reported: Holdings,
+    /// The data folder; `None` if the validator stores nothing there.
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) cluster: ClusterId,
+}
+
+impl Reports {
+    /// Sends reports until the stream ends.
+    pub(crate) async fn run(mut self) {
+        let (folder, cluster) = (self.folder.take(), self.cluster.clone());
+        let read = tokio::task::spawn_blocking(move || folder.map(|folder| earlier_directories(&folder, &cluster)));
+        for envelope in read.await.ok().flatten().unwrap_or_default() {
+            self.send(&FromValidator::EarlierDirectory(envelope)).await;
+        }
+        while !self.out.is_closed() {
+            sleep(REPORT_INTERVAL).await;
+            // A store that cannot be read is no copy.
+            let holdings = self.stores.holdings().unwrap_or_default();
+            if holdings != self.reported {
+                // A super of an earlier release answers each report, so no heartbeat would bring it this index.
+                self.send(&FromValidator::StoredUpTo(holdings.as_of)).await;
+                self.send(&FromValidator::Holdings(holdings.clone())).await;
+                self.reported = holdings;
+            }
+        }
+    }
+
+    async fn send(&self, message: &FromValidator) {
+        let _closed = self.out.send(write_validator_message(message)).await;
+    }
+}

@@ -1,0 +1,90 @@
+//! Which sealed records are stored, as ranges of sequence numbers. Those numbers are signed, unlike the log indexes of
+//! seals, so nodes compare them to find what they lack.
+
+use std::ops::RangeInclusive;
+
+use kernel::LogIndex;
+use kernel::base::limits::RECORD_RANGES;
+use kernel::records::copies::Holdings;
+use kernel::records::record_set::RecordSet;
+
+use super::Records;
+use super::change::Change;
+use super::rows;
+use super::view::{ALL, Table};
+use crate::Direction;
+use crate::error::StoreError;
+
+impl Records {
+    /// The records that are stored, and those that were deleted. Beyond [`RECORD_RANGES`], the oldest ranges are left out.
+    pub fn holdings(&self) -> Result<Holdings, StoreError> {
+        self.read(|view| {
+            let mut stored = RecordSet::default();
+            for row in view.rows(Table::StoredRanges, ALL, Direction::Backward)?.take(RECORD_RANGES) {
+                let (key, row) = row?;
+                stored.insert(self.genesis, key.number..=key.decode(&row)?);
+            }
+            let deleted = RecordSet::of(self.genesis, 1..=view.value(rows::DELETED_UP_TO)?.unwrap_or(0));
+            Ok(Holdings { deleted: deleted.without(&stored), stored, as_of: view.tally()?.complete })
+        })
+    }
+
+    /// Log index of the seal of the last stored record before a sequence number; 0 = none.
+    pub fn seal_before_sequence(&self, sequence: u64) -> Result<LogIndex, StoreError> {
+        self.read(|view| match view.last_up_to(Table::Sequences, sequence.saturating_sub(1))? {
+            Some((key, row)) => Ok(rows::decode_sequence(key.number, &row)?.0),
+            None => Ok(LogIndex(0)),
+        })
+    }
+
+    /// Log index of the last stored seal before this one; 0 = none.
+    pub fn seal_before(&self, at: LogIndex) -> Result<LogIndex, StoreError> {
+        let row = self.read(|view| view.last_up_to(Table::Heads, at.0.saturating_sub(1)))?;
+        Ok(LogIndex(row.map_or(0, |(key, _)| key.number)))
+    }
+
+    /// Log index of the newest stored seal; 0 = none.
+    pub fn newest_seal(&self) -> Result<LogIndex, StoreError> {
+        self.seal_before(LogIndex(u64::MAX))
+    }
+}
+
+impl Change<'_> {
+    /// Notes a stored batch. A repeated call changes nothing.
+    pub(super) fn cover(&mut self, sequences: RangeInclusive<u64>) -> Result<(), StoreError> {
+        let (mut first, mut last) = sequences.into_inner();
+        while let Some(range) = self.take_range(first.saturating_sub(1)..=last.saturating_add(1))? {
+            first = first.min(*range.start());
+            last = last.max(*range.end());
+        }
+        self.put(Table::StoredRanges.key(first), &last)
+    }
+
+    /// Notes that a batch is deleted by the node's limits, or is not stored because of them.
+    pub(super) fn uncover(&mut self, sequences: RangeInclusive<u64>) -> Result<(), StoreError> {
+        let (first, last) = (*sequences.start(), *sequences.end());
+        if let Some(range) = self.take_range(sequences)? {
+            if *range.start() < first {
+                self.put(Table::StoredRanges.key(*range.start()), &(first - 1))?;
+            }
+            if *range.end() > last {
+                self.put(Table::StoredRanges.key(last + 1), range.end())?;
+            }
+        }
+        if self.view.value(rows::DELETED_UP_TO)?.unwrap_or(0) < last {
+            self.put(rows::DELETED_UP_TO, &last)?;
+        }
+        Ok(())
+    }
+
+    /// Removes and returns the last stored range that has one of these sequence numbers.
+    fn take_range(&mut self, sequences: RangeInclusive<u64>) -> Result<Option<RangeInclusive<u64>>, StoreError> {
+        let Some((key, row)) = self.view.last_up_to(Table::StoredRanges, *sequences.end())? else { return Ok(None) };
+        let last: u64 = key.decode(&row)?;
+        if last < *sequences.start() {
+            return Ok(None);
+        }
+        self.remove(key);
+        Ok(Some(key.number..=last))
+    }
+}
