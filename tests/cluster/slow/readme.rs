@@ -260,6 +260,7 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward verify all") => &["valid: "],
         _ if line.starts_with("pingward verify") => &["valid: signed by"],
         _ if line.starts_with("pingward record list") => &["sequence", "signed", "14"],
+        _ if line.starts_with("pingward record import") => &["imported 0 records; the node had "],
         _ if line.starts_with("pingward bans lift") => &["lifted: good standing for 1 node"],
         _ if line.starts_with("pingward cluster restore") => &["restored lab#"],
         _ if line.starts_with("pingward demo") => &["http://127.0.0.1:", "suspended", "missed 3 rounds in a row"],
@@ -315,10 +316,13 @@ fn all_commands_in_the_docs_work() {
                 continue;
             }
             "python" => {
+                last = None;
                 std::fs::write(lab.join("example.py"), block.lines.join("\n")).unwrap();
                 if shell.run_line("python3 -c 'import cryptography'").0 == 0 {
-                    prepare_for(shell, "pingward claim");
-                    assert!(shell.run_ok("python3 example.py").contains("'paid': "));
+                    if block.lines.iter().any(|line| line.contains("/v1/claims")) {
+                        prepare_for(shell, "pingward claim");
+                    }
+                    last = Some(("the example in Python".into(), shell.run_ok("python3 example.py")));
                 } else {
                     skipped.push("the example in Python, which needs the package cryptography".into());
                 }
