@@ -1,11 +1,11 @@
 // The links to the screens.
 
-import { html, useEffect, useRef } from "../vendor/preact.js";
+import { html, useLayoutEffect, useRef } from "../vendor/preact.js";
 
 function Menu({ groups, link, isCurrent }) {
   const menu = useRef();
   const close = () => (menu.current.open = false);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const onClick = ({ target }) => (!menu.current.contains(target) || target.closest("a")) && close();
     addEventListener("click", onClick);
     return () => removeEventListener("click", onClick);
