@@ -170,7 +170,8 @@ impl ApiClient {
     pub(crate) fn is_at(&self, server: SocketAddr) -> bool {
         let Target::Tcp { host, port, .. } = &self.target else { return false };
         let is_its_host = match host.parse::<IpAddr>() {
-            Ok(ip) => ip == server.ip() || (ip.is_loopback() && server.ip().is_unspecified()),
+            // Only an address of this machine can be bound.
+            Ok(ip) => ip == server.ip() || (server.ip().is_unspecified() && std::net::UdpSocket::bind((ip, 0)).is_ok()),
             Err(_) => host == "localhost" && (server.ip().is_loopback() || server.ip().is_unspecified()),
         };
         is_its_host && *port == server.port()

@@ -62,8 +62,8 @@ const POLICY_GROUPS: &[Group] = &[
 ];
 
 /// What the help of both programs ends with.
-pub const CONVENTIONS: &str = "Commands ask the node of --config FILE, --api URL or PINGWARD_API, or else
-http://127.0.0.1:8080. A command that shows a list also takes the word `list`.
+pub const CONVENTIONS: &str = "Commands ask the node of --api URL, --config FILE, PINGWARD_API or ./node.toml,
+or else http://127.0.0.1:8080. A command that shows a list also takes the word `list`.
 Exit codes: 0 done, 1 rejected or failed, 2 wrong usage, 78 the node is retired.";
 
 /// Whether `pingward` has a command of this name.

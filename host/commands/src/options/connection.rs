@@ -2,11 +2,8 @@
 //!
 //! | | first choice | then | at last |
 //! |---|---|---|---|
-//! | address | `--api` | `--config`, then `PINGWARD_API` | `http://127.0.0.1:8080` |
-//! | rights | `--token-file` | `PINGWARD_TOKEN` | the admin socket or `admin.token` of `--config` |
-//!
-//! `./node.toml` stands in for `--config` only where a command cannot do without it, or is about one's own node.
-//! Otherwise the current folder would decide which cluster a script reads.
+//! | address | `--api` | `--config`, then `PINGWARD_API` | `./node.toml`, then `http://127.0.0.1:8080` |
+//! | rights | `--token-file` | `PINGWARD_TOKEN` | the admin socket or `admin.token` of that config |
 
 mod choice;
 #[cfg(test)]
@@ -43,7 +40,7 @@ pub struct ConnectionOptions {
     /// A node's config file: a super's gives its operator's rights, a follower's names that node and its super
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     config: Option<PathBuf>,
-    /// URL of the REST API; the default is that of --config, then PINGWARD_API, then http://127.0.0.1:8080
+    /// URL of the REST API; the default is that of --config, PINGWARD_API, ./node.toml, or http://127.0.0.1:8080
     #[arg(long, value_name = "URL", help_heading = HEADING)]
     api: Vec<String>,
     /// File with an operator's token; the default is the token in PINGWARD_TOKEN
@@ -59,7 +56,7 @@ pub struct ConnectionOptions {
 impl ConnectionOptions {
     /// A super, for reads and signed requests. It gets a token if there is one, or else that of the config's follower.
     pub fn api(&self) -> Result<ApiClient, Failure> {
-        self.connect(Peer::Super, Rights::Optional).map(|api| self.with_own_key(api))
+        self.connect(Peer::Super, Rights::Optional).map(|api| self.or_own_folder().with_own_key(api))
     }
 
     /// Lets the follower of the config sign reads. A key that cannot be read must not make a public read fail.
@@ -102,11 +99,11 @@ impl ConnectionOptions {
         if !self.api.is_empty() {
             return self.api.iter().map(choose).collect();
         }
-        let config = self.config_file().map(load).transpose()?;
+        let config = self.selected_config()?;
         let Some(config) = config.filter(|config| config.role == Role::Follower) else { return Ok(vec![self.api()?]) };
         let Ok(urls) = super_url::find_all(&config) else {
             // A watcher's config may be there only for its hooks.
-            return Ok(vec![Self { config: None, implied_config: None, ..self.clone() }.api()?]);
+            return Ok(vec![env.default_client(self.token(Rights::Optional, &env)?)?]);
         };
         let token = self.token(Rights::Optional, &env)?.map(Token::only_on_request);
         urls.iter().map(|url| Ok(env.client(url)?.authorized(token.clone()))).collect()
@@ -124,7 +121,7 @@ impl ConnectionOptions {
         Self { implied_config: Some(PathBuf::from(DEFAULT_CONFIG)).filter(|file| file.exists()), ..self.clone() }
     }
 
-    /// [`Self::with_default_config`] if no address is given, for commands about "this node" that also work without one.
+    /// [`Self::with_default_config`] if no address is given, for commands that also need the node's key or config.
     pub fn or_own_folder(&self) -> Self {
         let has_address = !self.api.is_empty() || Environment::of_process().api.is_some();
         if has_address { self.clone() } else { self.with_default_config() }

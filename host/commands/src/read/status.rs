@@ -33,7 +33,7 @@ impl Status {
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let api = self.source.or_own_folder().node_api()?;
+        let api = self.source.node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
         if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {

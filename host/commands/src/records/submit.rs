@@ -129,10 +129,8 @@ impl Submit {
         if self.wait == WaitFor::Ordered {
             repeat.push_str(" --wait ordered");
         }
-        // Without a key, this command uses ./node.toml by default, but `record get` does not.
-        let connection = if self.key.is_some() { self.connection.clone() } else { self.connection.or_own_folder() };
         let needs_input = self.file.as_os_str() == "-";
-        Submission { digest, wait: self.wait, repeat, needs_input, connection: connection.as_typed() }
+        Submission { digest, wait: self.wait, repeat, needs_input, connection: self.connection.as_typed() }
     }
 
     /// Prints the receipt if there is one, also of a record that is not signed.

@@ -35,7 +35,7 @@ const MAX_EXPLAINED: usize = 8;
 impl ShowSettings {
     pub async fn run(self) -> Result<(), Failure> {
         // In a super's folder, this shows the cluster that `cluster set` changes.
-        let api = self.source.with_level(self.source.connection.with_default_config().api()?);
+        let api = self.source.api()?;
         let mut answer = api.get("/v1/settings").await?;
         let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
         let mut defaults = interval_ms.map(Settings::for_interval).unwrap_or_default();

@@ -1,11 +1,12 @@
 //! Chooses the address and the token of a connection.
 //!
-//! Invariant: the `admin.token` of a follower, validator or bootstrap node goes only to that node's own port.
+//! Invariant: a node's `admin.token` goes only to that node's own addresses, unless `--token-file` names it.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use config::{Config, Role};
+use config::{Config, PeerAddress, Role};
+use net::dial::host_port;
 use net::files::SOCKET_FILE;
 use rustix::fs::Access;
 
@@ -14,7 +15,7 @@ use crate::client::{ApiClient, DEFAULT_URL, Secret, Token};
 use crate::failure::Failure;
 use crate::super_url;
 
-/// Whom a command asks if `--config` is that of a follower.
+/// Whom a command asks if the config is not that of a super.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Peer {
     Super,
@@ -48,6 +49,11 @@ impl Environment {
         let usual = self.api.as_deref().and_then(|usual| ApiClient::url(usual).ok());
         Ok(usual.filter(|usual| !api.has_proxy_password() && usual.address() == api.address()).unwrap_or(api))
     }
+
+    /// A client for the address that applies without an option or a config.
+    pub(super) fn default_client(&self, token: Option<Token>) -> Result<ApiClient, Failure> {
+        Ok(ApiClient::url(self.api.as_deref().unwrap_or(DEFAULT_URL))?.authorized(token))
+    }
 }
 
 impl ConnectionOptions {
@@ -62,8 +68,8 @@ impl ConnectionOptions {
         let token = self.token(rights, env)?;
         let config_file = match rights {
             Rights::Required if token.is_none() => Some(self.operators_config(env)?),
-            Rights::Optional if url.is_none() && env.api.is_none() => self.config_file().map(Into::into),
-            Rights::Required | Rights::Optional => self.config.clone(),
+            _ if self.config.is_some() || url.is_some() || env.api.is_some() => self.config.clone(),
+            Rights::Required | Rights::Optional => Some(env.default_config.clone()).filter(|file| file.exists()),
         };
         match (url, token, config_file) {
             (Some(url), None, Some(file)) => with_admin_token(env.client(url)?, &load(&file)?, rights),
@@ -78,13 +84,14 @@ impl ConnectionOptions {
             }
             (None, token, Some(file)) => {
                 let config = load(&file)?;
-                if peer == Peer::Super && config.role == Role::Follower {
-                    followers_super(&config, token, rights, env)
-                } else {
-                    own_node(&config, token, env)
+                let is_named = self.config.is_some();
+                // With --config, a validator or a bootstrap node answers what it can itself.
+                if peer == Peer::Node || config.role == Role::Super || is_named && config.role != Role::Follower {
+                    return own_node(&config, token, env);
                 }
+                super_of(&config, is_named, token, rights, env)
             }
-            (None, token, None) => Ok(ApiClient::url(env.api.as_deref().unwrap_or(DEFAULT_URL))?.authorized(token)),
+            (None, token, None) => env.default_client(token),
         }
     }
 
@@ -114,10 +121,19 @@ impl ConnectionOptions {
 /// Adds the token in the config's data folder, if it is meant for the node at this address.
 fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<ApiClient, Failure> {
     let file = config.file.display();
-    let token = if config.role != Role::Super && !api.is_at(config.rest) {
+    let token = if !is_own_address(&api, config) {
+        let (address, token_file) = (api.address(), config.data_dir.join("admin.token"));
+        let hint = if config.role == Role::Super {
+            format!(
+                "add an operator's token with --token-file FILE; if that address leads to this super, {} is one",
+                token_file.display()
+            )
+        } else {
+            "add an operator's token with --token-file FILE, or name a super's config".into()
+        };
         Err(Failure::usage(
-            format!("{file} is the config of a {}, whose token is not sent to {}", config.role, api.address()),
-            "add an operator's token with --token-file FILE, or name a super's config",
+            format!("{file} is the config of a {}, whose token is not sent to {address}", config.role),
+            hint,
         ))
     } else if config.admin_token {
         Secret::from_file(&config.data_dir.join("admin.token"))
@@ -129,13 +145,25 @@ fn with_admin_token(api: ApiClient, config: &Config, rights: Rights) -> Result<A
     };
     match rights {
         Rights::Required => Ok(api.authorized(Some(Token::Always(token?)))),
-        Rights::Optional if api.is_at(config.rest) => Ok(api.authorized(token.ok().map(Token::UnlessRefused))),
-        Rights::Optional => Ok(api.authorized(token.ok().map(Token::OnRequest))),
+        Rights::Optional => Ok(api.authorized(token.ok().map(Token::UnlessRefused))),
     }
 }
 
-fn followers_super(
+/// Whether the config says that its node is at this address.
+fn is_own_address(api: &ApiClient, config: &Config) -> bool {
+    let scheme = if config.tls.is_some() { "https" } else { "http" };
+    let advertised = config
+        .advertise
+        .as_ref()
+        .map(|at| format!("{scheme}://{}", host_port(&PeerAddress { port: config.rest.port(), ..at.clone() })));
+    let mut urls = config.public_url.iter().chain(&advertised);
+    api.is_at(config.rest) || urls.any(|url| ApiClient::url(url).is_ok_and(|own| own.address() == api.address()))
+}
+
+/// A super of another node's cluster. `is_named` says whether `--config` has named the config.
+fn super_of(
     config: &Config,
+    is_named: bool,
     token: Option<Token>,
     rights: Rights,
     env: &Environment,
@@ -143,15 +171,16 @@ fn followers_super(
     let file = config.file.display();
     if rights == Rights::Required && token.is_none() {
         return Err(Failure::usage(
-            format!("only an operator of the supers can do this, and {file} is the config of a follower"),
+            format!("only an operator of the supers can do this, and {file} is the config of a {}", config.role),
             "name a super's config with --config FILE, or add an operator's token with --token-file FILE",
         ));
     }
-    match (super_url::find(config), &env.api) {
+    match super_url::find(config) {
         // Another machine has chosen this address.
-        (Ok(url), _) => Ok(env.client(&url)?.authorized(token.map(Token::only_on_request))),
-        (Err(_), Some(url)) => Ok(ApiClient::url(url)?.authorized(token)),
-        (Err(failure), None) => Err(failure),
+        Ok(url) => Ok(env.client(&url)?.authorized(token.map(Token::only_on_request))),
+        Err(failure) if is_named && env.api.is_none() => Err(failure),
+        // Supers before release 0.6.0 announce no URL.
+        Err(_) => env.default_client(token),
     }
 }
 

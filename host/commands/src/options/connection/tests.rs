@@ -78,13 +78,36 @@ fn a_change_sends_the_variables_token_to_the_variables_address() {
 }
 
 #[test]
-fn only_a_change_uses_the_config_of_the_current_folder() {
+fn every_command_asks_the_node_of_the_current_folder_unless_an_address_is_given() {
     let mut machine = Machine::new();
     machine.env.default_config = machine.folder.path().join("super.toml");
-    assert_eq!(machine.change("").unwrap(), ("@super/admin.sock".into(), None));
-    assert_eq!(machine.change("--api 127.0.0.1:2").unwrap(), always("http://127.0.0.1:2", "super-token"));
-    assert_eq!(machine.read(""), (DEFAULT_URL.into(), None));
-    assert_eq!(machine.read("--api 127.0.0.1:2").1, None);
+    let socket = ("@super/admin.sock".to_owned(), None);
+    assert_eq!([machine.read(""), machine.change("").unwrap()], [socket.clone(), socket]);
+    assert_eq!(machine.change("--token-file @alice").unwrap(), always("http://127.0.0.1:7080", "alice-token"));
+    assert_eq!(machine.read("--api 127.0.0.1:2"), ("http://127.0.0.1:2".into(), None));
+    machine.env.api = Some("127.0.0.1:1".into());
+    assert_eq!(machine.read("").0, "http://127.0.0.1:1");
+}
+
+#[test]
+fn a_supers_token_goes_only_to_that_super() {
+    let mut machine = Machine::new();
+    let file = machine.folder.path().join("super.toml");
+    let config = std::fs::read_to_string(&file).unwrap() + "[rest]\npublic_url = \"https://ward.example.org\"\n";
+    std::fs::write(&file, config).unwrap();
+    machine.env.default_config = file;
+    for config in ["", "--config @super.toml"] {
+        for own in ["http://127.0.0.1:7080", "https://ward.example.org"] {
+            assert_eq!(machine.change(&format!("{config} --api {own}")).unwrap(), always(own, "super-token"));
+        }
+        for other in ["127.0.0.1:2", "127.0.0.2:7080", "http://ward.example.org"] {
+            let line = format!("{config} --api {other}");
+            assert_eq!(machine.read(&line).1, None, "{line}");
+            assert!(machine.change(&line).unwrap_err().hint.unwrap().contains("--token-file"), "{line}");
+        }
+    }
+    let named = machine.change("--api 127.0.0.1:2 --token-file @super/admin.token").unwrap();
+    assert_eq!(named, always("http://127.0.0.1:2", "super-token"));
 }
 
 #[test]
