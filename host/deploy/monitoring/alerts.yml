@@ -79,6 +79,16 @@ groups:
         annotations:
           summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries."
           description: "Check its disk and its network. `pingward cluster members` shows whether it catches up."
+      - alert: PingwardSuperDistant
+        expr: |-
+          pingward_group_too_distant == 1
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The round trip from {{ $labels.instance }} to another super is too long for its election timeouts."
+          description: "`pingward status` on that super names a value for `cluster.heartbeat_ms`. Set it on all supers, and restart them."
       - alert: PingwardSuperClosed
         expr: |-
           pingward_open == 0
@@ -100,7 +110,7 @@ groups:
           severity: warning
         annotations:
           summary: "In 15 minutes, the leader changed more often than a rolling restart explains."
-          description: "Check the load and the disks of the supers. `cluster.heartbeat_ms` must be longer than a round trip between them."
+          description: "Check the load and the disks of the supers. Also check the network between them."
       - alert: PingwardStateDiverged
         expr: |-
           max by (cluster) (pingward_diverged_supers) > 0

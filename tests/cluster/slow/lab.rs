@@ -46,7 +46,6 @@ impl Lab {
 
     /// Creates the cluster, and waits until all supers vote. `options` are further options of `init` and `join`.
     pub fn start_supers(&mut self, options: &str) {
-        let options = format!("--set cluster.heartbeat_ms=200 {options}");
         let (grpc, rest) = (free_address(), &self.addresses["super-1"]);
         self.run(&format!("pingward init --dir super-1 --grpc {grpc} --rest {rest} {CLUSTER_SETTINGS} {options}"));
         self.start("super-1");

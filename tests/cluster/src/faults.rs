@@ -125,8 +125,8 @@ impl Report {
             let (median, p99, worst) = (self.percentile(50), self.percentile(99), self.percentile(100));
             let _ = writeln!(
                 text,
-                "time until writes resumed after {} of the leader: median {median:.2?} (target 1 s), p99 {p99:.2?} \
-                 (target 2 s), maximum {worst:.2?}",
+                "time until writes resumed after {} of the leader: median {median:.2?} (target 2 s), p99 {p99:.2?} \
+                 (target 3 s), maximum {worst:.2?}",
                 pluralize(&self.resume_times.len(), "kill", "kills")
             );
         }
@@ -159,7 +159,7 @@ impl Report {
 
     /// Whether writes resumed within the targets.
     pub fn in_time(&self) -> bool {
-        self.percentile(50) < Duration::from_secs(1) && self.percentile(99) < Duration::from_secs(2)
+        self.percentile(50) < Duration::from_secs(2) && self.percentile(99) < Duration::from_secs(3)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Connects to a node's API, and sends one request on that connection.
 
 use std::net::IpAddr;
-use std::path::Path;
 use std::sync::Once;
 
 use bytes::Bytes;
@@ -19,7 +18,7 @@ use tokio::time::timeout;
 
 use super::body::RequestBody;
 use super::change::no_answer;
-use super::{ApiClient, DEFAULT_URL, Target, Token, printable};
+use super::{ApiClient, Target, Token, printable};
 use crate::failure::Failure;
 use crate::text::note;
 
@@ -173,9 +172,6 @@ impl ApiClient {
 
     fn unreachable(&self, error: &std::io::Error) -> Failure {
         let hint = match &self.target {
-            Target::Tcp { .. } if self.address() == DEFAULT_URL && Path::new("node.toml").exists() => {
-                "for the node of this folder, add --config node.toml; for another one, --api URL"
-            }
             Target::Tcp { .. } => {
                 "start a node there (`pingward run --config FILE`, or `pingward demo`), or name another with --api URL \
                  or --config FILE"

@@ -1,10 +1,13 @@
 //! What `init` and `join` find out about this machine, so that they need not ask.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::time::Duration;
 
-use config::PeerAddress;
+use config::{Config, PeerAddress, Role};
 use futures_util::future::select_ok;
 use kernel::is_name;
+use kernel::supers::elections::Timing;
+use net::dial::free_port;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
@@ -27,6 +30,42 @@ pub fn listen_ip(seen: IpAddr) -> IpAddr {
         _ if seen.is_loopback() => seen,
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    }
+}
+
+/// Why the link to a super that has answered will not do for a new node, and what helps.
+pub(crate) async fn judge_link(
+    config: &Config,
+    key: &NodeKey,
+    client: &mut SetupClient,
+    description: &Description,
+) -> Option<String> {
+    match config.role {
+        Role::Super => {
+            // The first answer also waited for the connection.
+            let round_trip = client.describe(None).await.ok()?.round_trip?.min(description.round_trip?);
+            let needed =
+                Timing::from_heartbeat(Duration::from_millis(config.heartbeat_ms)).heartbeat_needed_for(round_trip)?;
+            Some(format!(
+                "a round trip to the other super takes {} ms, so elections can fail. Before you start this super, set \
+                 cluster.heartbeat_ms = {} in the config of all supers, and restart them",
+                round_trip.as_millis(),
+                needed.as_millis()
+            ))
+        }
+        Role::Follower if description.requires_declared_port => {
+            let (to, port) = (config.supers.iter().find(|to| to.key == Some(client.key))?, free_port().ok()?);
+            let mut client = SetupClient::connect(key, &KnownPeers::in_memory(), to, port).await.ok()?;
+            let seen = client.describe(None).await.ok()?.seen_as.port();
+            (seen != port).then(|| {
+                format!(
+                    "a router changes this machine's port {port} to {seen}, so the supers will refuse this node. Let the \
+                     router keep source ports, or ask the operator to run: pingward cluster set \
+                     round.require_declared_port false"
+                )
+            })
+        }
+        Role::Follower | Role::Validator | Role::Bootstrap => None,
     }
 }
 

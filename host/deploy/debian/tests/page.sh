@@ -57,6 +57,6 @@ Environment=PINGWARD_TEST_CACHE=/var/cache/compiled-policies
 ReadWritePaths=/var/cache/compiled-policies
 END
     install -d /etc/pingward
-    printf '%s\n' "PINGWARD_CHECKS__ALLOW_NETWORKS='[\"10.0.0.4\"]'" PINGWARD_CLUSTER__HEARTBEAT_MS=200 |
+    printf '%s\n' "PINGWARD_CHECKS__ALLOW_NETWORKS='[\"10.0.0.4\"]'" |
         tee /etc/pingward/super-{1,2,3}.env
 }

@@ -189,8 +189,8 @@ keys! {
         "bootstrap nodes, which send the addresses of the supers, so that cluster.supers can be left out. Each is \
          `host:port` or `<64 hex>@host:port`";
     "cluster.heartbeat_ms" = 50, SUPER, HEARTBEAT: u64 = number(20, 5_000), field heartbeat_ms,
-        "heartbeat interval of the leader, ms. It must be longer than the round-trip time between supers, and the same \
-         on all supers. The election timeout is 6 to 12 times as long";
+        "heartbeat interval of the leader, ms; the same on all supers. The election timeout is 1.5 to 2 s, or 9 to 12 \
+         intervals if that is longer. Raise it only if supers are more than 400 ms apart, to half of that round trip";
 
     "checks.allow_networks" = [], SUPER,
         ALLOW_NETWORKS: Vec<Network> = types::CHECKED_NETWORKS, in check_filter.networks,

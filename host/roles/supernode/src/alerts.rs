@@ -180,6 +180,7 @@ impl Alerts {
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
+            distant_member: self.group.distant_member(),
             doubted_paths: self.link_watch.alerts(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kernel::NodeId;
 use parking_lot::Mutex;
@@ -42,6 +43,10 @@ impl Dialer {
     /// The address at which a super last answered, if it is not `from`.
     pub(crate) fn new_address(&self, key: &NodeId, from: &str) -> Option<String> {
         self.addresses.lock().reached.get(key).filter(|address| *address != from).cloned()
+    }
+
+    pub(crate) fn round_trip(&self, key: &NodeId) -> Option<Duration> {
+        self.connector.round_trip(key)
     }
 
     /// Connects to a replica at its listed address only.

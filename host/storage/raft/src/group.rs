@@ -8,9 +8,9 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+pub use kernel::supers::elections::Timing;
 use kernel::time::clock::Stamp;
 use kernel::{ClusterEvent, Command, CreateCluster, LogIndex, NodeId, Rejection, Reply, RoundId, State, Term};
 use openraft::Raft;
@@ -115,37 +115,6 @@ pub(crate) struct Core {
     pub(crate) machine: Machine,
     pub(crate) network: Network,
     pub(crate) introducer: Arc<Introducer>,
-}
-
-/// The heartbeat interval and the election timeouts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
-    /// Time between two heartbeats of the leader.
-    pub heartbeat: Duration,
-    /// The shortest election timeout.
-    pub election_min: Duration,
-    /// The longest election timeout. Each replica draws a new random timeout for each election.
-    pub election_max: Duration,
-}
-
-impl Timing {
-    /// The timing for a heartbeat interval. The interval must be longer than a round trip between two supers: the
-    /// next heartbeat waits for the answer to the previous one.
-    pub fn from_heartbeat(heartbeat: Duration) -> Self {
-        Self { heartbeat, election_min: heartbeat * 6, election_max: heartbeat * 12 }
-    }
-
-    /// How long a leader accepts commands after it has sent a heartbeat that a majority answered.
-    pub(crate) fn lease(self) -> Duration {
-        self.election_max / 2
-    }
-}
-
-impl Default for Timing {
-    /// Short enough that a change of leader does not disturb a round of 10 s, long enough for a busy machine.
-    fn default() -> Self {
-        Self::from_heartbeat(Duration::from_millis(50))
-    }
 }
 
 /// The current leader, and whether this super may open rounds.

@@ -81,7 +81,7 @@ pub use runtime::{SeedGuard, seed};
 pub use service::{Caller, RaftServer, Roster};
 pub use start::{GroupOptions, LogRetention, StartError};
 pub use state_lock::{StateLock, StateUpdate};
-pub use status::Member;
+pub use status::{DistantMember, Member};
 pub use store::Exclusion;
 pub use time::WallClock;
 pub use wire::raft::RefusalCode;

@@ -78,6 +78,11 @@ pub trait Connector: fmt::Debug + Send + Sync + 'static {
     fn addresses(&self, _key: &NodeId) -> Vec<String> {
         Vec::new()
     }
+
+    /// The round trip to the super with this key, as measured by the latest connection.
+    fn round_trip(&self, _key: &NodeId) -> Option<Duration> {
+        None
+    }
 }
 
 /// All connections of one replica.

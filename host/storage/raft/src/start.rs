@@ -338,8 +338,9 @@ fn config(timing: Timing, log_retention: LogRetention) -> Result<Arc<Config>, St
     // The election timeout has two parts. openraft first waits until the leader's lease expires, which takes
     // `election_timeout_max`. Only then does the randomly drawn timeout start.
     let lease = timing.lease();
-    // openraft also uses this part as the time limit for a vote. The voter has to write to its disk within it.
-    let random_part = lease * 2 / 3;
+    // openraft also uses this part as the time limit for a vote. The rest of the lease is the range of the draw. It must
+    // be wide, or distant candidates would split the votes again and again.
+    let random_part = lease / 2;
     let config = Config {
         cluster_name: "pingward".into(),
         heartbeat_interval: ms(timing.heartbeat),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use kernel::{LogIndex, NodeId, Seat};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
+use store::Replica;
 
 use crate::group::{Core, Group, GroupError, Inner};
 use crate::types::Types;
@@ -40,7 +41,29 @@ pub struct Member {
     pub diverged: bool,
 }
 
+/// A super that is too far from this one for the election timeouts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DistantMember {
+    pub replica: Replica,
+    pub round_trip: Duration,
+    /// The heartbeat interval whose timeouts would suffice.
+    pub needed_heartbeat: Duration,
+}
+
 impl Group {
+    /// The most distant super, if it is too far away.
+    pub fn distant_member(&self) -> Option<DistantMember> {
+        let members = self.inner.core().ok()?.members();
+        let measured =
+            |(_, replica): (_, &Replica)| Some((self.inner.calls.dialer().round_trip(&replica.key)?, replica.clone()));
+        let (round_trip, replica) = members.nodes().filter_map(measured).max_by_key(|(round_trip, _)| *round_trip)?;
+        Some(DistantMember {
+            replica,
+            round_trip,
+            needed_heartbeat: self.inner.timing.heartbeat_needed_for(round_trip)?,
+        })
+    }
+
     /// All members, ordered by replica id.
     pub fn members(&self) -> Result<Vec<Member>, GroupError> {
         Ok(self.members_with_index()?.1)
@@ -105,7 +128,7 @@ pub(crate) fn members(inner: &Inner, core: &Core, metrics: &RaftMetrics<Types>) 
     let voters: BTreeSet<u64> = config.voter_ids().collect();
     let leads = metrics.state.is_leader();
     let last = metrics.last_log_index;
-    let member = |(id, replica): (&u64, &store::Replica)| {
+    let member = |(id, replica): (&u64, &Replica)| {
         let is_self = *id == core.id;
         let matched = metrics.replication.as_ref().and_then(|all| all.get(id)).map(|at| at.as_ref().map(|at| at.index));
         let next = |index: Option<u64>| index.map_or(0, |index| index.saturating_add(1));

@@ -125,7 +125,7 @@ pub fn start_super(parent: &Path, more: &str) -> (Site, Process) {
 /// Starts three supers with rounds of a second, and waits until all vote. `more` continues the section `[round]`.
 pub fn start_group(parent: &Path, more: &str) -> ([Site; 3], Vec<Process>) {
     let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, more));
-    let group = format!("{:?}\nauto_join = true\nheartbeat_ms = 200", sites.each_ref().map(|site| &site.grpc));
+    let group = format!("{:?}\nauto_join = true", sites.each_ref().map(|site| &site.grpc));
     for site in &sites {
         site.edit_config(&format!("[{:?}]", site.grpc), &group);
     }

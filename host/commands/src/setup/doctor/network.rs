@@ -386,6 +386,7 @@ mod tests {
             call_back: None,
             not_admitted: None,
             public_url: None,
+            round_trip: None,
         }
     }
 

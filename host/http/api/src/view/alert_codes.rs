@@ -49,6 +49,7 @@ alert_codes! {
     SuperExcluded = "super_excluded", EachSuper;
     NoMajority = "no_majority", EachSuper;
     NoRounds = "no_rounds", EachSuper;
+    SuperDistant = "super_distant", EachSuper;
     StateDiverged = "state_diverged", Cluster;
     ForgedCommand = "forged_command", EachSuper;
     ClockOff = "clock_off", EachSuper;

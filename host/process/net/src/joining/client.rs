@@ -10,7 +10,7 @@ use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use kernel::{ClusterId, NodeId, VersionRange};
 use tokio::net::TcpListener;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
@@ -75,6 +75,8 @@ pub struct Description {
     pub not_admitted: Option<AdmissionError>,
     /// The URL of the super's REST API and console; `None` if it announces none.
     pub public_url: Option<String>,
+    /// The time that the answer took; `None` if the super had to call back first.
+    pub round_trip: Option<Duration>,
 }
 
 /// A connection to one super.
@@ -127,12 +129,14 @@ impl SetupClient {
         let request =
             pb::DescribeRequest { call_back_port: call_back_port.map_or(0, u32::from), invitation: invitation.into() };
         Box::pin(async move {
+            let start = Instant::now();
             let answer = await_answer(DESCRIBE_TIMEOUT, self.client.describe(request)).await?;
             let invalid = || SetupError::Failed("the super's answer is invalid".into());
             let cluster = Some(answer.cluster).filter(|cluster| !cluster.is_empty());
             let not_admitted = answer.not_admitted.as_ref().map_or(Ok(None), read_admission).map_err(|_| invalid())?;
             Ok(Description {
                 not_admitted,
+                round_trip: call_back_port.is_none().then(|| start.elapsed()),
                 public_url: parse_public_url(&answer.public_url).ok(),
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
                 time_ms: answer.time_ms,

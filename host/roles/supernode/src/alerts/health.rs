@@ -6,7 +6,7 @@ use api::view::{Alert, AlertCode};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
 use kernel::{FeatureLevel, NodeId};
-use raft::Member;
+use raft::{DistantMember, Member};
 use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
@@ -28,6 +28,7 @@ const MAX_LAG: u64 = 1_000;
 pub struct Health {
     /// The supers of the group.
     pub members: Vec<Member>,
+    pub distant_member: Option<DistantMember>,
     /// The leader; `None` if there is none, or if it does not answer.
     pub leader: Option<NodeId>,
     /// Whether this super leads.
@@ -126,6 +127,16 @@ impl Health {
                 );
                 all.push(alert.about(member.replica));
             }
+        }
+        if let Some(DistantMember { replica, round_trip, needed_heartbeat }) = &self.distant_member {
+            let (address, ms) = (&replica.address, round_trip.as_millis());
+            all.push(AlertCode::SuperDistant.alert(
+                format!("a round trip to the super at {address} takes {ms} ms, so elections can fail"),
+                format!(
+                    "set cluster.heartbeat_ms = {} in the config of all supers, and restart them one by one",
+                    needed_heartbeat.as_millis()
+                ),
+            ));
         }
         // A wrong state has its own alert.
         if let Some(why) = self.exclusion.as_ref().filter(|_| !self.has_wrong_state) {
@@ -249,6 +260,16 @@ mod tests {
             quorum: 3,
             ..Health::default()
         }
+    }
+
+    #[test]
+    fn a_distant_super_raises_an_alert_that_names_the_setting() {
+        let replica = store::Replica { key: NodeId([2; 32]), address: "far:7001".into(), name: String::new() };
+        let (round_trip, needed_heartbeat) = (Duration::from_millis(600), Duration::from_millis(300));
+        let health =
+            Health { distant_member: Some(DistantMember { replica, round_trip, needed_heartbeat }), ..healthy() };
+        assert_eq!(codes(&health), ["super_distant"]);
+        assert!(health.alerts()[0].hint.contains("cluster.heartbeat_ms = 300"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use net::tls::ClientTls;
 use parking_lot::RwLock;
 use raft::{Connecting, Connector, Io, Lane, Roster};
 use store::Replica;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 
 /// Wait between two attempts to learn a key.
@@ -30,6 +30,7 @@ pub struct SuperConnector {
     network_faults: NetworkFaults,
     /// The supers of the config, each with its expected addresses.
     configured: Arc<RwLock<BTreeMap<NodeId, BTreeSet<String>>>>,
+    round_trips: Arc<RwLock<BTreeMap<NodeId, Duration>>>,
 }
 
 impl fmt::Debug for SuperConnector {
@@ -42,7 +43,8 @@ impl SuperConnector {
     /// Starts with this super's key and the supers of its config. [`SuperConnector::learn_keys`] adds the supers
     /// without a configured key.
     pub fn new(key: NodeKey, supers: &[PeerAddress], network_faults: NetworkFaults) -> Self {
-        let connector = Self { key: Some(key), network_faults, configured: Arc::default() };
+        let connector =
+            Self { key: Some(key), network_faults, configured: Arc::default(), round_trips: Arc::default() };
         for address in supers {
             if let Some(key) = address.key {
                 connector.add_address(key, address);
@@ -60,7 +62,12 @@ impl SuperConnector {
     /// Creates a connector whose connections always fail, for a group of one super.
     #[cfg(any(test, feature = "testing"))]
     pub fn none() -> Self {
-        Self { key: None, network_faults: NetworkFaults::default(), configured: Arc::default() }
+        Self {
+            key: None,
+            network_faults: NetworkFaults::default(),
+            configured: Arc::default(),
+            round_trips: Arc::default(),
+        }
     }
 
     /// Asks supers without a configured key for their key, until all have answered. The first key is pinned, and
@@ -97,10 +104,13 @@ impl SuperConnector {
 impl Connector for SuperConnector {
     fn connect(&self, to: &Replica, _: Lane) -> Connecting {
         let (key, network_faults, to) = (self.key.clone(), self.network_faults.clone(), to.clone());
+        let round_trips = Arc::clone(&self.round_trips);
         Box::pin(async move {
             let key = key.ok_or(io::ErrorKind::NotConnected)?;
             let at = config::parse_address(&to.address).map_err(io::Error::other)?;
+            let start = Instant::now();
             let socket = connect(&at.host, at.port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await?;
+            let connecting = start.elapsed();
             let socket = network_faults.wrap(socket, key.id(), Some(to.key));
             let tls = ClientTls::new(&key, Some(to.key)).map_err(io::Error::other)?;
             let handshake = TlsConnector::from(tls.config.clone()).connect(tls.name.clone(), socket).await;
@@ -110,6 +120,8 @@ impl Connector for SuperConnector {
                 }
                 Some(_) | None => error,
             })?;
+            // Each step takes one round trip. A lookup can delay the first one, and a busy super the second.
+            round_trips.write().insert(to.key, connecting.min(start.elapsed().saturating_sub(connecting)));
             Ok(Box::new(stream) as Box<dyn Io>)
         })
     }
@@ -117,6 +129,10 @@ impl Connector for SuperConnector {
     fn addresses(&self, key: &NodeId) -> Vec<String> {
         let configured = self.configured.read();
         configured.get(key).into_iter().flatten().cloned().collect()
+    }
+
+    fn round_trip(&self, key: &NodeId) -> Option<Duration> {
+        self.round_trips.read().get(key).copied()
     }
 }
 

@@ -31,6 +31,8 @@ impl Health {
         let has_leader = self.leader.is_some() && self.lost_majority().is_none();
         let help = "1 if this super knows a leader that answers and has a majority";
         series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
+        let help = "1 if the round trip to another super is too long for cluster.heartbeat_ms";
+        series.add_gauge("group_too_distant", help, Some(u32::from(self.distant_member.is_some())));
         let (lags, answers) = (Family::<ByNode, Gauge>::default(), Family::<ByNode, Gauge>::default());
         for member in &self.members {
             let label = ByNode { node: member.key.to_string(), name: member.name.clone() };

@@ -14,7 +14,7 @@ use super::{Inner, Leadership, quorum_loss};
 /// Least time without a finished write before a disk counts as stalled: a busy disk can pause for a second.
 const MIN_STALL: Duration = Duration::from_secs(3);
 /// The same limit in election timeouts. The longer of the two applies.
-const STALL_TIMEOUTS: u32 = 4;
+const STALL_TIMEOUTS: u32 = 2;
 
 /// How long writes to one file have waited.
 #[derive(Debug, Default)]

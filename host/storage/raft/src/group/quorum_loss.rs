@@ -49,8 +49,7 @@ impl Inner {
                 let Some(to) = last_target else { continue };
                 tracing::warn!(
                     replica = to,
-                    "no majority of the supers answers this leader in time: transferring leadership; is \
-                     cluster.heartbeat_ms shorter than the network round trip?"
+                    "no majority of the supers answers this leader in time; transferring leadership"
                 );
                 if core.raft.trigger().transfer_leader(to).await.is_err() {
                     return;

@@ -53,7 +53,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 68] = [
+const SUPER: [&str; 69] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -71,6 +71,7 @@ const SUPER: [&str; 68] = [
     "pingward_group_answers",
     "pingward_group_lag_entries",
     "pingward_group_members",
+    "pingward_group_too_distant",
     "pingward_group_voters",
     "pingward_group_voters_answering",
     "pingward_has_backup",

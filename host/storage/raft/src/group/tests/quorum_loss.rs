@@ -26,3 +26,23 @@ async fn a_leader_that_is_answered_too_late_transfers_leadership() {
         "a leader that gets its answers in time remains leader"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn supers_on_different_continents_elect_a_leader_and_keep_it() {
+    let round_trip = Duration::from_millis(400);
+    assert_eq!(crate::Timing::default().heartbeat_needed_for(round_trip), None);
+    let (network, mut nodes) = rig::group_with_default_timing(3).await;
+    let first = nodes.remove(leader(&nodes).await);
+    network.set_delay(nodes[0].key(), round_trip / 2);
+    let first_term = first.group.leadership().borrow().term;
+    first.group.kill().await;
+    let mut leadership = nodes[0].group.leadership();
+    in_time(leadership.wait_for(|now| now.term > first_term && now.leader.is_some())).await.unwrap();
+    in_time(nodes[0].group.propose(join(0))).await.unwrap().unwrap();
+    let term = leadership.borrow().term;
+    for number in 1..20 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        in_time(nodes[usize::from(number % 2_u16)].group.propose(join(number))).await.unwrap().unwrap();
+    }
+    assert_eq!(leadership.borrow().term, term);
+}

@@ -56,6 +56,8 @@ pub(crate) struct TestNetwork {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     connections: Mutex<Vec<(NodeId, NodeId, Lane, CancellationToken)>>,
     delay: Mutex<Option<(NodeId, Duration)>>,
+    /// Replaces the short timeouts of these tests.
+    timing: Option<Timing>,
     /// Addresses that the config files of all supers name.
     pub(crate) configured: Mutex<BTreeMap<NodeId, String>>,
 }
@@ -231,6 +233,13 @@ impl SuperSetup {
     }
 }
 
+/// Less simulated time passes with these timeouts than with the default ones.
+const SHORT_TIMING: Timing = Timing {
+    heartbeat: Duration::from_millis(50),
+    election_min: Duration::from_millis(450),
+    election_max: Duration::from_millis(600),
+};
+
 pub(crate) fn group_options(
     setup: &SuperSetup,
     connector: Arc<dyn Connector>,
@@ -245,7 +254,7 @@ pub(crate) fn group_options(
         spool_location: SpoolLocation::memory(),
         connector,
         roster: Arc::new(KnownSupers((0..8).map(key).collect())),
-        timing: Timing::default(),
+        timing: SHORT_TIMING,
         log_retention: LogRetention::default(),
         blocking: BlockingMode::Inline,
         watcher: Arc::new(()),
@@ -294,6 +303,7 @@ impl Node {
         clock: Arc<dyn crate::WallClock>,
     ) -> Self {
         let mut options = group_options(setup, connector(network, setup), may_create_cluster);
+        options.timing = network.timing.unwrap_or(options.timing);
         change(&mut options);
         let group = open_group(options, clock).await;
         let (listener, pipes) = mpsc::channel(64);
@@ -361,7 +371,14 @@ impl Node {
 
 /// A group with this number of voters, the first of which leads.
 pub(crate) async fn group(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
-    let network = Arc::new(TestNetwork::default());
+    group_on(Arc::default(), voters).await
+}
+
+pub(crate) async fn group_with_default_timing(voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
+    group_on(Arc::new(TestNetwork { timing: Some(Timing::default()), ..TestNetwork::default() }), voters).await
+}
+
+async fn group_on(network: Arc<TestNetwork>, voters: u8) -> (Arc<TestNetwork>, Vec<Node>) {
     let mut nodes = vec![Node::start(&network, &SuperSetup::new(0), true).await];
     for n in 1..voters {
         let node = Node::start(&network, &SuperSetup::new(n), false).await;
