@@ -229,6 +229,18 @@ impl ApiClient {
         Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
     }
 
+    /// Like [`Self::get`], for commands that alerts name. Without a leader and a read level, it reads the super's own
+    /// state, and says so.
+    pub async fn get_even_without_leader(&self, route: &str) -> Result<Value, Failure> {
+        match self.get(route).await {
+            Err(failure) if failure.has_code(Code::NoLeader) && self.read_level.is_none() => {
+                note("the supers have no leader, so this is the state of one super, which may be old");
+                self.clone().with_read_level(Some("local")).get(route).await
+            }
+            answer => answer,
+        }
+    }
+
     /// Like [`Self::get`], but returns `None` if the answer still has this `etag`.
     pub fn get_if_changed<'a>(
         &'a self,

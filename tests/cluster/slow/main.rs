@@ -32,6 +32,7 @@ mod payouts;
 mod policies;
 mod procedures;
 mod readme;
+mod replaced_supers;
 mod slow_line;
 mod stolen_secrets;
 mod super_faults;

@@ -26,7 +26,10 @@ impl StatementCommand {
     async fn execute(self) -> Result<(), Failure> {
         match self {
             Self::Get(get) => get.run().await,
-            Self::Status(status) => status.reading.show("/v1/statements", status_text).await,
+            Self::Status(status) => {
+                let answer = status.reading.api()?.get_even_without_leader("/v1/statements").await?;
+                status.reading.output().show(&answer, status_text)
+            }
             Self::Verify(verify) => verify.run(),
         }
     }

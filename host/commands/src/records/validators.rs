@@ -53,7 +53,7 @@ pub struct ListValidators {
 
 impl ListValidators {
     async fn run(self) -> Result<(), Failure> {
-        let answer = self.reading.api()?.get(ROUTE).await?;
+        let answer = self.reading.api()?.get_even_without_leader(ROUTE).await?;
         self.reading.output().show(&answer, validators_text)
     }
 }

@@ -28,6 +28,7 @@ use crate::{
 
 mod balances;
 pub mod branches;
+pub mod lineage;
 mod losses;
 pub mod plan;
 pub mod recovery;

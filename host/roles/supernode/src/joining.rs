@@ -121,6 +121,8 @@ impl SetupService {
             accept_versions: state.meta.settings.accept_versions.to_string(),
             requires_declared_port: state.meta.settings.require_declared_port != 0,
             caller: from.to_string(),
+            ancestors: state.ancestors().iter().map(|genesis| genesis.0.to_vec()).collect(),
+            restored_ms: state.lineage().restored_ms,
             public_url: self.public_url.clone().unwrap_or_default(),
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer

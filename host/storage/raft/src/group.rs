@@ -269,8 +269,8 @@ impl Core {
         self.members().membership().get_node(&id).cloned()
     }
 
-    pub(crate) const fn route(&self, to: u64) -> Route {
-        Route { from: self.id, to }
+    pub(crate) fn route(&self, to: u64) -> Route {
+        self.introducer.route(to)
     }
 }
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use kernel::NodeId;
 use parking_lot::Mutex;
-use store::Exclusion;
+use store::{Exclusion, Identity};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 use wire::message::Malformed;
-use wire::pb::{Introduction, MemberHealth};
+use wire::pb::{Introduction, MemberHealth, Route};
 
 use crate::dial::Dialer;
 use crate::log::LogView;
@@ -26,6 +26,8 @@ pub(crate) const WRONG_STATE: &[u8] = b"wrong state";
 #[derive(Debug)]
 pub(crate) struct Introducer {
     own_id: u64,
+    /// See [`Route::incarnation`].
+    incarnation: u64,
     address: String,
     log: LogView,
     dialer: Dialer,
@@ -57,14 +59,16 @@ pub(crate) struct Contact {
 
 impl Introducer {
     pub(crate) fn new(
-        own_id: u64,
+        identity: &Identity,
         address: String,
         log: LogView,
         dialer: Dialer,
         progress: Arc<ProgressTable>,
     ) -> Self {
         let membership_index = AtomicU64::new(u64::MAX);
-        Self { own_id, address, log, dialer, progress, membership_index, contacts: Mutex::default() }
+        let [a, b, c, d, e, f, g, h, ..] = identity.cluster.genesis.0;
+        let (own_id, incarnation) = (identity.replica, u64::from_be_bytes([a, b, c, d, e, f, g, h]));
+        Self { own_id, incarnation, address, log, dialer, progress, membership_index, contacts: Mutex::default() }
     }
 
     /// Sets the index of the entry that last changed the members.
@@ -146,8 +150,13 @@ impl Introducer {
         self.contacts.lock().others.get(&replica).cloned().unwrap_or_default()
     }
 
-    pub(crate) const fn own_id(&self) -> u64 {
-        self.own_id
+    pub(crate) const fn route(&self, to: u64) -> Route {
+        Route { from: self.own_id, to, incarnation: self.incarnation }
+    }
+
+    /// Whether a message names another incarnation than this replica's.
+    pub(crate) const fn is_foreign(&self, route: Route) -> bool {
+        route.incarnation != 0 && route.incarnation != self.incarnation
     }
 }
 

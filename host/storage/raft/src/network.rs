@@ -140,7 +140,7 @@ impl Network {
     fn peer(&self, to: u64, replica: &Replica, lane: Lane) -> Peer {
         let client = client(self.channel(to, replica, lane));
         let introducer = Arc::clone(&self.inner.introducer);
-        let route = Route { from: introducer.own_id(), to };
+        let route = introducer.route(to);
         let state_check = Arc::clone(&self.inner.state_check);
         Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer, state_check }
     }

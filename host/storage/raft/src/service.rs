@@ -1,13 +1,13 @@
 //! The gRPC service of the group, which answers the other replicas.
 //!
 //! The server of the connection authenticates the caller, and puts a [`Caller`] into each request. This service rejects
-//! callers that are not replicas of the group, and messages for another replica.
+//! callers that are not replicas of the group, and messages for another replica or incarnation.
 
 use std::fmt;
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use kernel::NodeId;
+use kernel::{NodeId, Rule};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
@@ -69,11 +69,16 @@ fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
 impl RaftService {
     /// This replica's core, if the message is for it and the caller is the replica that it claims to be.
     async fn check_caller(&self, caller: Caller, route: Route) -> Result<&Core, Status> {
+        if self.inner.core.get().is_some_and(|core| core.introducer.is_foreign(route)) {
+            return Err(Status::failed_precondition("this super belongs to another incarnation of the cluster"));
+        }
         let core = self.inner.core_for(caller, route.to).await?;
         let members = core.members();
         let known = members.membership().get_node(&route.from);
         let admitted = match known {
             Some(replica) => replica.key == caller.0,
+            // A release that names no incarnation cannot be in a group that has this rule.
+            None if route.incarnation == 0 && self.inner.view.read(|state| state.has(Rule::RaftIncarnation)) => false,
             None => self.inner.roster.admits(&caller.0),
         };
         if let Some(why) = core.introducer.progress.exclusion() {

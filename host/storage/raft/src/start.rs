@@ -322,7 +322,7 @@ impl UnstartedReplica {
         let OpenReplica { log, machine, log_end: end, progress } =
             self.files.start(identity.clone(), self.spool_location, self.blocking, watcher)?;
         self.view.set_machine(machine.clone());
-        let introducer = Introducer::new(identity.replica, self.address, log.view(), self.dialer.clone(), progress);
+        let introducer = Introducer::new(identity, self.address, log.view(), self.dialer.clone(), progress);
         let introducer = Arc::new(introducer);
         let network =
             Network::new(Arc::clone(&introducer), Arc::clone(machine.state_check()), self.dialer, self.blocking);

@@ -1131,6 +1131,10 @@ pub struct Route {
     pub from: u64,
     #[prost(uint64, tag = "2")]
     pub to: u64,
+    /// The first 8 bytes of the sender's genesis, big endian. Replica ids repeat after a restore, so a replica accepts
+    /// nothing from another incarnation. 0 from releases before 0.10.0.
+    #[prost(fixed64, tag = "3")]
+    pub incarnation: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Append {
@@ -4426,6 +4430,12 @@ pub struct DescribeAnswer {
     /// The URL of this super's REST API and console; empty = it announces none.
     #[prost(string, tag = "12")]
     pub public_url: ::prost::alloc::string::String,
+    /// The genesis of each incarnation that this one was restored from, 16 bytes each.
+    #[prost(bytes = "vec", repeated, tag = "13")]
+    pub ancestors: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The cluster's time after the restore, ms since 1970; 0 if there was none.
+    #[prost(uint64, tag = "14")]
+    pub restored_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdmitRequest {

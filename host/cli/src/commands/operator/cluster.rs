@@ -77,7 +77,7 @@ pub struct Members {
 impl Members {
     async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?.with_read_level(self.read.map(ReadLevel::name));
-        let answer = api.get(MEMBERS).await?;
+        let answer = api.get_even_without_leader(MEMBERS).await?;
         self.connection.output.show(&answer, members_text)
     }
 }

@@ -124,10 +124,11 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
     findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
     if let Some(group) = &status.group
-        && let Ok(policies) = api.read("/v1/policies").await
+        // Other reads would wait for a leader, and look like a node that hangs.
+        && let Ok(policies) = api.read("/v1/policies?read=local").await
     {
         findings.extend(earlier_failures(&policies, &group.alerts));
-        if let Ok(settings) = api.read("/v1/settings").await {
+        if let Ok(settings) = api.read("/v1/settings?read=local").await {
             findings.extend(differences::check(config, &settings, &policies));
         }
     }
@@ -375,6 +376,8 @@ mod tests {
     fn description() -> Description {
         Description {
             cluster: Some(ClusterId { id: "lab".into(), ..ClusterId::default() }),
+            ancestors: Vec::new(),
+            restored_ms: 0,
             time_ms: 0,
             clock_ahead_ms: 0,
             suspected_offset_ms: None,

@@ -314,6 +314,8 @@ rules! {
     SignedTimes = 9,
     /// No set of validators is dropped, and the state remembers [`past`](crate::records::past) records.
     KeptRecords = 9,
+    /// Every super names its incarnation in the messages of Raft.
+    RaftIncarnation = 9,
 }
 
 #[cfg(test)]

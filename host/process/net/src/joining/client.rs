@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use kernel::checks::service::Service;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
-use kernel::{ClusterId, NodeId, VersionRange};
+use kernel::{ClusterId, Genesis, NodeId, VersionRange};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -53,6 +53,9 @@ pub enum SetupError {
 pub struct Description {
     /// `None` if the super is empty.
     pub cluster: Option<ClusterId>,
+    /// The incarnations that the cluster was restored from, and when the last restore was.
+    pub ancestors: Vec<Genesis>,
+    pub restored_ms: u64,
     /// The cluster's time, ms since 1970.
     pub time_ms: u64,
     /// How far this machine's clock is ahead of the cluster's time, ms.
@@ -136,6 +139,12 @@ impl SetupClient {
             let not_admitted = answer.not_admitted.as_ref().map_or(Ok(None), read_admission).map_err(|_| invalid())?;
             Ok(Description {
                 not_admitted,
+                ancestors: answer
+                    .ancestors
+                    .into_iter()
+                    .filter_map(|bytes| bytes.try_into().ok().map(Genesis))
+                    .collect(),
+                restored_ms: answer.restored_ms,
                 round_trip: call_back_port.is_none().then(|| start.elapsed()),
                 public_url: parse_public_url(&answer.public_url).ok(),
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use kernel::{ClusterId, NodeId};
 use store::Exclusion;
 
 use super::{Group, Inner};
@@ -12,6 +13,13 @@ impl Group {
     /// lead or answer until its data folder is emptied.
     pub fn exclusion(&self) -> Option<Exclusion> {
         self.inner.core.get()?.introducer.progress.exclusion()
+    }
+
+    /// Excludes this super, because another one of its group has restored a backup.
+    pub fn exclude_as_replaced(&self, by: NodeId, cluster: ClusterId) {
+        if let Some(core) = self.inner.core.get() {
+            core.introducer.progress.exclude(Exclusion::Replaced { by, cluster });
+        }
     }
 
     /// Waits until this super is excluded from its group.

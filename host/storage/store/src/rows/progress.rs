@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use kernel::{ClusterId, NodeId};
 use minicbor::{Decode, Encode};
 
 use super::last_applied::LogPosition;
@@ -68,6 +69,16 @@ pub enum Exclusion {
         #[n(0)]
         round: u64,
     },
+    /// Another super of its group has restored a backup.
+    #[n(4)]
+    Replaced {
+        /// That super.
+        #[n(0)]
+        by: NodeId,
+        /// The restored incarnation.
+        #[n(1)]
+        cluster: ClusterId,
+    },
 }
 
 impl fmt::Display for Exclusion {
@@ -94,6 +105,12 @@ impl fmt::Display for Exclusion {
                 "the leader has other entries after {common} than this replica, which has committed entries up to \
                  {committed}: a super of the group lost data. Save this state with `pingward cluster backup --read \
                  local`, compare the supers, then empty the data_dir of those that are wrong and add them again"
+            ),
+            Self::Replaced { by, cluster } => write!(
+                f,
+                "the super {by} has restored a backup, and the cluster continues there as {cluster}. To rejoin, stop \
+                 this super, move its data_dir away, start it again, and run the commands that it logs. Keep the old \
+                 folder: if it has changes that the restore lacks, `pingward cluster restore --previous` recovers them"
             ),
             Self::WrongState { round } => write!(
                 f,

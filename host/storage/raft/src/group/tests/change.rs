@@ -151,8 +151,10 @@ async fn request_vote(network: &Arc<TestNetwork>, by: u8, of: &Node, from: u64, 
         async move { io.map(hyper_util::rt::TokioIo::new).ok_or(std::io::Error::other("once")) }
     });
     let channel = tonic::transport::Endpoint::from_static("http://x").connect_with_connector(connect).await.unwrap();
-    let (route, vote) =
-        (wire::pb::Route { from, to }, wire::pb::LeaderVote { term: 99, replica: from, committed: false });
+    let (route, vote) = (
+        wire::pb::Route { from, to, incarnation: 0 },
+        wire::pb::LeaderVote { term: 99, replica: from, committed: false },
+    );
     let request = wire::pb::VoteRequest { route: Some(route), vote: Some(vote), hand_over: true, ..Default::default() };
     let answer = wire::pb::raft_client::RaftClient::new(channel).vote(request).await;
     answer.map(|answer| answer.into_inner().granted).map_err(|status| status.code())
