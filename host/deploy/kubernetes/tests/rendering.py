@@ -108,6 +108,8 @@ class Chart(unittest.TestCase):
         upgrade(["ward-super-0"], {"config": {"round": {"interval_ms": 5000}}})
         by_hand = upgrade(["ward-super-0"], {"updateStrategy": "OnDelete"}, **image)
         self.assertEqual(by_hand["StatefulSet", "ward-super"]["spec"]["updateStrategy"]["type"], "OnDelete")
+        # Helm 4 removes `rollingUpdate` at that change only if an earlier release has set it.
+        self.assertIn("rollingUpdate", by_hand["StatefulSet", "ward-validator"]["spec"]["updateStrategy"])
 
     def test_old_and_new_kubernetes_pause_between_restarts(self):
         for version, delay in ("1.33.4", 45), ("1.34.0-eks", None):

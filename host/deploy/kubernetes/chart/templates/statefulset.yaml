@@ -19,6 +19,9 @@ spec:
   podManagementPolicy: Parallel
   {{- if eq $values.updateStrategy "OnDelete" }}
   updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
+  # Helm 4 can remove only a field that it has set, so the default is written out.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   {{- end }}
   minReadySeconds: {{ int $values.minReadySeconds }}
   selector:
