@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   maxUnavailable: 1
   selector:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 data:
   node.toml: |
     [cluster]
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   clusterIP: None
   # Nodes must reach each other to become ready.
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
 spec:
   selector:
     app.kubernetes.io/name: pingward
@@ -92,14 +92,16 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.9.0
+    app.kubernetes.io/version: 0.10.0
   annotations:
-    checksum/pod: "9b1592a5ede48104c88b643c1dcc952f30c3be225f949a0292b8c84cdb2c30e1"
+    checksum/pod: "68fecfc0fd44b063171aa222befb0571595d8598bbee2fa7c45cce45f36fe956"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
   # No super is ready without a majority, so no pod may wait for the one before it.
   podManagementPolicy: Parallel
+  # Helm 4 can remove only a field that it has set, so the default is written out.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   minReadySeconds: 45
   selector:
     matchLabels:
@@ -141,7 +143,7 @@ spec:
           value: $(POD_NAME)
         - name: PINGWARD_LISTEN__ADVERTISE
           value: $(POD_NAME).pingward-super-headless.pingward.svc.cluster.local:7001
-        image: pingward:0.9.0
+        image: pingward:0.10.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
