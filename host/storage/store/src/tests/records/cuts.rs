@@ -201,7 +201,7 @@ fn crash_repeatedly(seed: u64, ending: Ending, runs: u64) -> Result<(usize, usiz
                 power.fail_at(1 + draw.below(70), draw.one_of(&[Failure::PowerCut, Failure::Refusal]))
             }
             Ending::FullDisk => {
-                power.set_free_bytes(Some(draw.below(if run == 0 { 200_000 } else { 20_000 })));
+                power.set_free_bytes(Some(draw.below(if run == 0 { 260_000 } else { 20_000 })));
                 // Deleted segments may free enough space, so the run needs another end too.
                 power.fail_at(300, Failure::PowerCut);
             }
