@@ -8,6 +8,7 @@ mod ask;
 mod follow;
 mod repair;
 mod stream;
+mod turn_delay;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

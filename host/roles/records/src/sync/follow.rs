@@ -9,21 +9,19 @@ use tokio::time::sleep;
 use wire::records::Wanted;
 
 use super::stream::{StreamEnd, StreamReader};
+use super::turn_delay::TurnDelay;
 use super::{RecordSync, random_start};
 
 /// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
-/// Wait after a turn. It doubles up to `MAX_TURN_DELAY` while no validator has a place in its queue.
-const FIRST_TURN_DELAY: Duration = Duration::from_secs(1);
-const MAX_TURN_DELAY: Duration = Duration::from_secs(60);
 
 impl RecordSync {
     /// Never returns.
     pub(super) async fn follow(&self) {
         let (mut reader, mut next) = (StreamReader::new(self), random_start());
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
-        let mut turn = RetryDelay::new(FIRST_TURN_DELAY, MAX_TURN_DELAY);
+        let mut turn = TurnDelay::new();
         // The number of consecutive streams that gave nothing, and whether one of them was at a stream limit.
         let (mut failures, mut was_at_limit) = (0, false);
         loop {
@@ -34,15 +32,16 @@ impl RecordSync {
             next = next.wrapping_add(1);
             if end == StreamEnd::Finished || reader.has_new {
                 retry.reset();
-                turn.reset();
                 (failures, was_at_limit) = (0, false);
-                sleep(if end == StreamEnd::Finished { FIRST_TURN_DELAY } else { Duration::ZERO }).await;
+                if end == StreamEnd::Finished {
+                    sleep(turn.after_turn(random_start())).await;
+                }
                 continue;
             }
             failures += 1;
             was_at_limit |= end == StreamEnd::AtLimit;
             if failures >= validators.len() {
-                sleep(if was_at_limit { turn.after_failure() } else { retry.after_failure() }).await;
+                sleep(if was_at_limit { turn.after_refusal(random_start()) } else { retry.after_failure() }).await;
                 (failures, was_at_limit) = (0, false);
             }
         }
