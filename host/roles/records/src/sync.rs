@@ -260,8 +260,8 @@ impl RecordSync {
     }
 }
 
-/// A random index at which to start in the list of validators, to spread the load.
-fn random_start() -> usize {
+/// Spreads the load: it picks the validator to start with, and varies the waits between turns.
+fn random_number() -> usize {
     let mut bytes = [0; 2];
     // Without random bytes, start with the first validator.
     let _is_random = getrandom::fill(&mut bytes).is_ok();

@@ -18,7 +18,7 @@ use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, RecordQuery, RecordWithProof, SearchPage};
 
-use super::{AcceptError, RecordSync, random_start};
+use super::{AcceptError, RecordSync, random_number};
 
 /// Timeout for a call, in addition to the requested wait. Beside two streams, the slowest line needs 9 s for the largest
 /// record.
@@ -67,7 +67,7 @@ impl Default for Connection {
 
 impl Default for Connections {
     fn default() -> Self {
-        Self { open: Arc::default(), first: Arc::new(AtomicUsize::new(random_start())) }
+        Self { open: Arc::default(), first: Arc::new(AtomicUsize::new(random_number())) }
     }
 }
 

@@ -10,7 +10,7 @@ use wire::records::Wanted;
 
 use super::stream::{StreamEnd, StreamReader};
 use super::turn_delay::TurnDelay;
-use super::{RecordSync, random_start};
+use super::{RecordSync, random_number};
 
 /// The first wait when no validator sends anything; it doubles up to `MAX_RETRY_DELAY`.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -19,7 +19,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 impl RecordSync {
     /// Never returns.
     pub(super) async fn follow(&self) {
-        let (mut reader, mut next) = (StreamReader::new(self), random_start());
+        let (mut reader, mut next) = (StreamReader::new(self), random_number());
         let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut turn = TurnDelay::new();
         // The number of consecutive streams that gave nothing, and whether one of them was at a stream limit.
@@ -34,14 +34,14 @@ impl RecordSync {
                 retry.reset();
                 (failures, was_at_limit) = (0, false);
                 if end == StreamEnd::Finished {
-                    sleep(turn.after_turn(random_start())).await;
+                    sleep(turn.after_turn(random_number())).await;
                 }
                 continue;
             }
             failures += 1;
             was_at_limit |= end == StreamEnd::AtLimit;
             if failures >= validators.len() {
-                sleep(if was_at_limit { turn.after_refusal(random_start()) } else { retry.after_failure() }).await;
+                sleep(if was_at_limit { turn.after_refusal(random_number()) } else { retry.after_failure() }).await;
                 (failures, was_at_limit) = (0, false);
             }
         }

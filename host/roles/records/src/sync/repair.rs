@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use wire::records::Wanted;
 
 use super::stream::{StreamEnd, StreamReader};
-use super::{AskError, RecordSync, SyncMode, random_start};
+use super::{AskError, RecordSync, SyncMode, random_number};
 
 /// The first wait before a gap is tried again. It doubles up to the limit of the node's role: followers are many.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -95,7 +95,7 @@ impl RecordSync {
             offered.deleted = offered.deleted.union(&holdings.deleted);
         }
         self.state.lock().offered = offered;
-        answers.rotate_left(random_start().checked_rem(validators.len()).unwrap_or(0));
+        answers.rotate_left(random_number().checked_rem(validators.len()).unwrap_or(0));
         let mut has_copied = false;
         for (to, answer) in answers {
             match answer {
