@@ -10,7 +10,6 @@ use std::sync::Arc;
 use cluster::kit::{
     Process, Site, free_address, last_round, program, run, run_err, run_ok, start_followers, start_super, until,
 };
-use rustls::crypto::ring;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::Value;
 
@@ -85,7 +84,7 @@ fn api_behind_a_tls_proxy_with_a_private_certificate_works() {
     let file = folder.path().join("proxy.pem");
     std::fs::write(&file, certified.cert.pem()).unwrap();
     let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = rustls::ServerConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

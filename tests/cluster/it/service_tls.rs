@@ -19,7 +19,7 @@ pub(crate) fn server_config(name: &str, certificate_file: &Path) -> Arc<ServerCo
     let certified = rcgen::generate_simple_self_signed(vec![name.into()]).unwrap();
     std::fs::write(certificate_file, certified.cert.pem()).unwrap();
     let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

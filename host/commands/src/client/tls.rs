@@ -8,7 +8,6 @@ use std::sync::Arc;
 use net::authorities::{self, AuthoritiesError};
 use own_node::AnyCertificate;
 use parking_lot::Mutex;
-use rustls::crypto::ring;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, Error, RootCertStore, WantsVerifier};
 use rustls_native_certs::CertificateResult;
@@ -42,7 +41,7 @@ impl Tls {
 
     /// Checks no certificate. Only for requests without a token to a node on this machine.
     pub(super) fn for_own_node() -> Result<Self, Failure> {
-        let verifier = AnyCertificate(ring::default_provider().signature_verification_algorithms);
+        let verifier = AnyCertificate(net::tls::provider().signature_verification_algorithms);
         let config = config_builder()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(Self { config: Arc::new(Mutex::new(Some(with_http1(config.with_no_client_auth())))) })
     }
@@ -93,7 +92,7 @@ fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure>
 }
 
 fn config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Failure> {
-    ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    ClientConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| Failure::plain(format!("cannot set up TLS: {error}")))
 }

@@ -122,7 +122,7 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
     if roots.is_empty() {
         return Err(HostReason::NoAuthorities);
     }
-    let mut tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut tls = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|_| HostReason::NoAuthorities)?
         .with_root_certificates(roots)
@@ -193,4 +193,12 @@ fn certificate_reason(problem: &CertificateError) -> HostReason {
         },
         _ => HostReason::CertificateInvalid,
     }
+}
+
+#[expect(
+    deprecated,
+    reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
+)]
+pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(ring::default_provider())
 }

@@ -27,7 +27,7 @@ const ALPN: &[u8] = b"h2";
 
 /// Installs ring as the process's crypto provider. Call it first in main; a second call does nothing.
 pub fn install_provider() {
-    let _is_first = ring::default_provider().install_default();
+    let _is_first = Arc::unwrap_or_clone(provider()).install_default();
 }
 
 /// Why TLS cannot be set up for a key.
@@ -120,7 +120,12 @@ pub fn peer(connection: &CommonState) -> Result<NodeId, Error> {
     certificates.first().map_or(Err(Error::NoCertificatesPresented), key_of)
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// The algorithms of every TLS connection.
+#[expect(
+    deprecated,
+    reason = "the provider with post-quantum algorithms has a large C library, which would slow the first build"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 

@@ -32,7 +32,7 @@ async fn get_over_tls(
 ) -> (Result<Value, Failure>, io::Result<String>) {
     let key = KeyPair::generate().unwrap();
     let certificate = certificate.signed_by(&key, issuer).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

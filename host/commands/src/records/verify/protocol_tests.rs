@@ -67,7 +67,7 @@ fn attestation(page: &str, certificate: &Value) -> Vec<u8> {
 
 fn is_signed(key: &Value, signature: &Value, kind: &str, payload: &[u8]) -> bool {
     let message = [format!("DSSEv1 {} {kind} {} ", kind.len(), payload.len()).as_bytes(), payload].concat();
-    let schemes = rustls::crypto::ring::default_provider().signature_verification_algorithms.mapping;
+    let schemes = net::tls::provider().signature_verification_algorithms.mapping;
     let ed25519 = schemes.iter().find(|(scheme, _)| *scheme == SignatureScheme::ED25519).unwrap().1[0];
     ed25519.verify_signature(&hex(text(key)), &message, &STANDARD.decode(text(signature)).unwrap()).is_ok()
 }

@@ -13,7 +13,6 @@ use kernel::base::text::decode;
 use kernel::base::validity::Validity;
 use parking_lot::RwLock;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -105,7 +104,7 @@ impl Certificate {
         let expired = expired.map(|at| FileFault::Expired(at).of_certificate(files));
         chain.insert(0, own);
         let resolver = rustls::sign::SingleCertAndKey::from(CertifiedKey::new(chain.clone(), key));
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ServerConfig::builder_with_provider(crate::tls::provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
             .with_no_client_auth()
@@ -194,7 +193,7 @@ fn read_key(path: &Path) -> Result<Arc<dyn SigningKey>, FileFault> {
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
         if matches!(error, pem::Error::NoItemsFound) { FileFault::NoKey } else { FileFault::Damaged }
     })?;
-    ring::default_provider().key_provider.load_private_key(key).map_err(|_| FileFault::UnsupportedKey)
+    crate::tls::provider().key_provider.load_private_key(key).map_err(|_| FileFault::UnsupportedKey)
 }
 
 /// rustls shows a certificate's dates only in an error. It checks them before it looks for an authority.
