@@ -67,8 +67,11 @@ async fn connect_with(
 ) -> io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).unwrap();
-    let mut config =
-        ClientConfig::builder_with_protocol_versions(&[version]).with_root_certificates(roots).with_no_client_auth();
+    let mut config = ClientConfig::builder_with_provider(net::tls::provider())
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
     config.alpn_protocols = vec![protocol.into()];
     let socket = TcpStream::connect(node.rest_address()).await?;
     TlsConnector::from(Arc::new(config)).connect("localhost".try_into().unwrap(), socket).await
