@@ -49,6 +49,7 @@ mod leadership;
 pub(crate) mod leadership_transfer;
 mod log;
 mod quorum_loss;
+mod standby;
 mod stop;
 
 #[cfg(test)]

@@ -17,12 +17,13 @@ use kernel::NodeId;
 use openraft::RaftNetworkFactory;
 use parking_lot::Mutex;
 use store::Replica;
+use tokio::time::{Instant, timeout_at};
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 use tower::{Service, service_fn};
 pub use wire::Io;
-use wire::pb::Route;
 use wire::pb::raft_client::RaftClient;
+use wire::pb::{ReadClockRequest, Route};
 use wire::raft::MESSAGE_BYTES;
 
 use crate::blocking::BlockingMode;
@@ -33,9 +34,11 @@ use crate::types::Types;
 
 mod append;
 mod calls;
+mod rivals;
 mod snapshot;
 
 pub(crate) use calls::{CallError, Calls};
+use rivals::Rivals;
 
 /// Maximum number of received bytes in flight, in each stream and in each connection. The server sets its own limit for
 /// the other direction.
@@ -99,6 +102,7 @@ struct Inner {
     blocking: BlockingMode,
     channels: Mutex<BTreeMap<(u64, Lane), (Replica, Channel)>>,
     addresses: ReplicaAddresses,
+    rivals: Rivals,
 }
 
 /// The replicas with their current addresses, by replica id. openraft keeps a client for a leader's whole term, and the
@@ -113,7 +117,21 @@ impl Network {
         blocking: BlockingMode,
     ) -> Self {
         let (channels, addresses) = (Mutex::default(), ReplicaAddresses::default());
-        Self { inner: Arc::new(Inner { dialer, introducer, state_check, blocking, channels, addresses }) }
+        let rivals = Rivals::default();
+        Self { inner: Arc::new(Inner { dialer, introducer, state_check, blocking, channels, addresses, rivals }) }
+    }
+
+    pub(crate) fn rivals(&self) -> &Rivals {
+        &self.inner.rivals
+    }
+
+    /// Makes a call without effect on the connections for votes and heartbeats, which opens them or finds them broken.
+    pub(crate) async fn keep_open(&self, to: u64, replica: &Replica, deadline: Instant) {
+        let call = async |lane| {
+            let Peer { route, mut client, .. } = self.peer(to, replica, lane);
+            let _may_be_down = timeout_at(deadline, client.read_clock(ReadClockRequest { route: Some(route) })).await;
+        };
+        tokio::join!(call(Lane::Appends), call(Lane::Heartbeats));
     }
 
     /// Sets the addresses of the replicas for later connections.
@@ -142,7 +160,8 @@ impl Network {
         let introducer = Arc::clone(&self.inner.introducer);
         let route = introducer.route(to);
         let state_check = Arc::clone(&self.inner.state_check);
-        Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer, state_check }
+        let rivals = self.inner.rivals.clone();
+        Peer { route, key: replica.key, client, blocking: self.inner.blocking, introducer, state_check, rivals }
     }
 }
 
@@ -199,6 +218,7 @@ pub(crate) struct Peer {
     blocking: BlockingMode,
     introducer: Arc<Introducer>,
     state_check: Arc<SharedCheck>,
+    rivals: Rivals,
 }
 
 impl RaftNetworkFactory<Types> for Network {

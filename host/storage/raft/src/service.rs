@@ -222,7 +222,9 @@ impl RaftService {
             CheckedVoteRequest::Vote(core, vote_request) => (core, vote_request),
             CheckedVoteRequest::Rejected(answer) => return answer,
         };
-        let answer = core.raft.pre_vote(vote_request).await.map_err(|error| stopping(&error))?;
+        let (sender, log_end) = (vote_request.vote.leader_id.voted_for, vote_request.last_log_id);
+        let mut answer = core.raft.pre_vote(vote_request).await.map_err(|error| stopping(&error))?;
+        answer.vote_granted &= !core.network.rivals().precedes(core.id, sender, log_end);
         Ok(vote_answer(core, &answer, None))
     }
 

@@ -238,6 +238,7 @@ impl Group {
         runtime::spawn(Box::pin(Inner::watch_disk(Arc::clone(&group.inner), log_disk)));
         runtime::spawn(Box::pin(Inner::watch_clocks(Arc::clone(&group.inner))));
         runtime::spawn(Box::pin(Inner::watch_health(Arc::clone(&group.inner))));
+        runtime::spawn(Box::pin(Inner::keep_connections(Arc::clone(&group.inner))));
         runtime::spawn(Box::pin(Inner::watch_addresses(Arc::clone(&group.inner))));
         if let Some(identity) = identity {
             // A voter that is not the only one has to wait for the others, even if the state does not list them yet.

@@ -168,6 +168,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = self.build_vote_request(&rpc)?;
         let mut client = self.client.clone();
+        let _open = self.rivals.ask(self.route.to, rpc.last_log_id);
         self.handle_vote_answer(self.unary(RPCTypes::Vote, option.hard_ttl(), client.pre_vote(request)).await?)
     }
 

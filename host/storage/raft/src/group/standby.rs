@@ -1,0 +1,38 @@
+//! Keeps the connections open that this replica would need after the leader's death.
+//!
+//! A new connection takes two round trips. Between continents, that exceeds the time limit of a vote, and most of a
+//! new leader's first lease.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::Inner;
+
+/// Time between two calls on each connection, in election timeouts.
+const CALL_TIMEOUTS: u32 = 2;
+
+impl Inner {
+    /// Runs until the group stops.
+    pub(crate) async fn keep_connections(inner: Arc<Self>) {
+        let run = async {
+            let Some(core) = inner.running().await else { return };
+            let interval = inner.timing.election_max * CALL_TIMEOUTS;
+            while core.introducer.progress.exclusion().is_none() {
+                let (members, deadline) = (core.members(), Instant::now() + interval);
+                let leader = inner.leadership.borrow().leader;
+                // A leader's connections are in use, and an election needs none to the dead leader.
+                let others = members.voter_ids().filter(|id| *id != core.id && leader != Some(inner.key));
+                let others = others.filter_map(|id| Some((id, members.get_node(&id)?)));
+                let calls = others.filter(|(_, replica)| leader != Some(replica.key)).map(|(id, replica)| {
+                    let other_calls = inner.calls.read_clock(core.introducer.route(id), replica, deadline);
+                    async move { tokio::join!(core.network.keep_open(id, replica, deadline), other_calls) }
+                });
+                join_all(calls).await;
+                sleep(interval).await;
+            }
+        };
+        inner.until_stopping(run).await;
+    }
+}
