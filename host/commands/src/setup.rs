@@ -10,3 +10,5 @@ pub mod key;
 pub mod machine;
 pub mod manpages;
 pub mod run;
+
+pub use run::start_command;

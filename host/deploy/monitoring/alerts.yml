@@ -89,6 +89,16 @@ groups:
         annotations:
           summary: "The round trip from {{ $labels.instance }} to another super is too long for its election timeouts."
           description: "`pingward status` on that super names a value for `cluster.heartbeat_ms`. Set it on all supers, and restart them."
+      - alert: PingwardSuperOverloaded
+        expr: |-
+          pingward_overloaded == 1
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.instance }} is too slow for its rounds, so it cannot judge nodes."
+          description: "Give its machine more processor time, or make the rounds longer: `pingward cluster set round.interval_ms DURATION`."
       - alert: PingwardSuperClosed
         expr: |-
           pingward_open == 0
@@ -150,8 +160,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Members find no place at any super, and earn nothing."
-          description: "`pingward status` names the limit. Raise it, or add a super."
+          summary: "Members earn nothing, because they find no place at any super, or because their routers change ports."
+          description: "`pingward status` names them, the reason and the cure."
       - alert: PingwardRestoreUnconfirmed
         expr: |-
           max by (cluster) ((pingward_restore_unconfirmed and on (cluster, instance) pingward_leading == 1)) == 1

@@ -21,6 +21,7 @@ pub mod payout;
 pub mod policy;
 pub mod profile;
 mod readiness;
+mod rejoin;
 mod restore;
 pub mod set;
 mod settings;

@@ -3,11 +3,12 @@
 //! Symptoms have no text. They wait briefly for a message that has one, and otherwise get a message of their own. A chat
 //! refuses that, so its failure must never delay a text.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::notify::Notification;
+use api::notify::{Kind, Notification};
+use futures_util::future::OptionFuture;
 use net::retry::RetryDelay;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -108,11 +109,35 @@ impl Queue {
             Arc::make_mut(&mut message).deferred = count - BATCH;
             sleep(error.retry_after.unwrap_or_default().clamp(PAUSE, MAX_RETRY_DELAY)).await;
         }
-        if let Err(error) = with_retries(hook, || attempt(Arc::clone(&message))).await {
+        let mut is_retry = false;
+        let retried = with_retries(hook, || {
+            if std::mem::replace(&mut is_retry, true) {
+                self.drop_ended_alerts(Arc::make_mut(&mut message));
+            }
+            let sent = (!message.notifications.is_empty()).then(|| attempt(Arc::clone(&message)));
+            async move { OptionFuture::from(sent).await.unwrap_or(Ok(())) }
+        });
+        if let Err(error) = retried.await {
             let count = count - message.deferred;
             tracing::error!(hook, count, error = error.message, "cannot deliver notifications; dropping them");
             self.0.send_modify(|waiting| waiting.dropped += count + message.dropped);
         }
+    }
+
+    /// Drops each undelivered alert that has ended meanwhile, together with its end. Its advice could now do harm.
+    fn drop_ended_alerts(&self, message: &mut Message) {
+        self.0.send_modify(|waiting| {
+            let queued = waiting.news.iter().map(|(_, notification)| notification);
+            let (mut open, mut ended) = (Vec::<&Notification>::new(), BTreeSet::new());
+            for notification in message.notifications.iter().chain(queued) {
+                match open.iter().position(|alert| notification.resolves(alert)) {
+                    Some(at) => ended.extend([open.swap_remove(at).id.clone(), notification.id.clone()]),
+                    None => open.extend((notification.kind == Kind::Alert).then_some(notification)),
+                }
+            }
+            message.notifications.retain(|notification| !ended.contains(&notification.id));
+            waiting.news.retain(|(_, notification)| !ended.contains(&notification.id));
+        });
     }
 
     /// Makes one attempt. Returns the shortest wait before a retry, if one is needed.
@@ -162,7 +187,7 @@ impl Queue {
     }
 }
 
-async fn with_retries<F>(hook: &str, attempt: impl Fn() -> F) -> Result<(), DeliveryError>
+async fn with_retries<F>(hook: &str, mut attempt: impl FnMut() -> F) -> Result<(), DeliveryError>
 where
     F: Future<Output = Result<(), DeliveryError>>,
 {

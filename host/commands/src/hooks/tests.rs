@@ -198,3 +198,22 @@ fn each_line_ends_with_its_link() {
     assert_eq!(body["text"], "pingward: no leader http://[::1]:8080/");
     assert_eq!(body["notifications"][0]["link"], "http://[::1]:8080/");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_ends_while_the_receiver_is_unreachable_is_never_sent() {
+    let alert =
+        |kind: Kind, key: &str| Notification::new(kind, 0, &format!("{} {key}", kind.name())).of_alert(key.into());
+    let (queue, attempts) = (Queue::default(), RefCell::new(Vec::new()));
+    ["no_majority", "history_short"].into_iter().for_each(|key| queue.push(alert(Kind::Alert, key)));
+    let server = |message: Arc<Message>| {
+        attempts.borrow_mut().push(message.text(TEXT_BYTES));
+        if attempts.borrow().len() > 1 {
+            return ready(Ok(()));
+        }
+        queue.push(alert(Kind::Resolved, "no_majority"));
+        queue.close();
+        ready(Err(DeliveryError::temporary("no route")))
+    };
+    queue.deliver_all("test", server).await;
+    assert_eq!(attempts.borrow()[1..], ["alert history_short"]);
+}

@@ -1,6 +1,8 @@
 //! `status`: shows one node.
 
-use api::view::{self, Alert, ComingRule, GroupStatus, MemberSummary, OwnStatus, RulesView, SlotRules};
+use api::view::{
+    self, Alert, ComingRule, GroupStatus, MemberSummary, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules,
+};
 use clap::Args;
 use kernel::PolicyEventKind;
 
@@ -154,6 +156,13 @@ fn super_rows(group: &GroupStatus) -> Rows {
             "forged",
             format!("{count} from the super {by} ({}), without effect; latest: {latest}", short(&forgery.node)),
         ));
+    }
+    if let Some(Refusals { count, nodes }) = &group.refusals {
+        for (at, RefusedNode { node, name, refusal, .. }) in nodes.iter().enumerate() {
+            let text = format!("{} ({}): {}", field(name), short(node), field(&refusal.reason));
+            rows.push((if at == 0 { "refused" } else { "" }, text));
+        }
+        rows.extend((*count > nodes.len()).then(|| ("", format!("and {} more", count - nodes.len()))));
     }
     rows.extend(group.service_checks.iter().flat_map(checks::cluster_rows));
     if !group.refused_by.is_empty() {

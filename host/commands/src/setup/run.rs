@@ -1,6 +1,6 @@
 //! `run`: runs one node until it is stopped.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -12,6 +12,9 @@ use crate::hooks::{Notifier, trial};
 use crate::options::logs::Logs;
 use crate::program::Program;
 
+/// The Debian package runs each folder in here with an instance of this unit.
+const PACKAGE_FOLDER: &str = "/var/lib/pingward";
+const PACKAGE_UNIT: &str = "/lib/systemd/system/pingward@.service";
 /// How long to wait for background work, mostly DNS lookups, after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -51,6 +54,18 @@ impl Run {
         let options =
             Options { stop_at_first_failure: self.once, watches_config: self.watch_config, ..Options::default() };
         run_node(program, config, &self.logs, options)
+    }
+}
+
+/// The command that starts the node of a config file: its unit if the Debian package runs it.
+pub fn start_command(config: &Path) -> String {
+    let file = std::path::absolute(config).unwrap_or_default();
+    let folder = file
+        .parent()
+        .filter(|folder| folder.parent() == Some(Path::new(PACKAGE_FOLDER)) && file.ends_with("node.toml"));
+    match folder.and_then(Path::file_name).filter(|_| Path::new(PACKAGE_UNIT).exists()) {
+        Some(name) => format!("systemctl start pingward@{}", name.display()),
+        None => format!("pingward run --config {}", config.display()),
     }
 }
 

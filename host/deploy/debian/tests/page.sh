@@ -16,7 +16,8 @@ on() {
     [ -n "$commands" ]
     commands=${commands//0.0.0.0/10.0.0.$machine}
     commands=${commands//NODE=super-2 HOST=ward2/NODE=super-$machine HOST=ward$machine}
-    commands=${commands//interval_ms=60000/interval_ms=1000}
+    commands=${commands//interval_ms=60000/interval_ms=2000}
+    commands=${commands//confirm-restore/confirm-restore --yes}
     echo "$SECONDS s, machine $machine: $heading"
     env --chdir /tmp bash -euo pipefail -c "source /tmp/shell-$machine
         $commands

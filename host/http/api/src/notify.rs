@@ -54,6 +54,9 @@ pub struct Notification {
     /// `None` if it never shares a text with others.
     #[serde(skip)]
     pub summary: Option<Summary>,
+    /// The same for an alert and its end.
+    #[serde(skip)]
+    alert: Option<String>,
     /// The console that `link` leads to.
     #[serde(skip)]
     super_url: Option<String>,
@@ -97,10 +100,24 @@ impl Notification {
             outage: None,
             is_symptom: false,
             summary: None,
+            alert: None,
             super_url: None,
             warns_of_failure: false,
             reports_leaving: false,
         }
+    }
+
+    /// Marks it as the beginning or the end of the alert with this key.
+    #[must_use]
+    pub fn of_alert(self, key: String) -> Self {
+        Self { alert: Some(key), ..self }
+    }
+
+    /// Whether it is the end of the alert that `earlier` reports.
+    pub fn resolves(&self, earlier: &Self) -> bool {
+        (earlier.kind, self.kind) == (Kind::Alert, Kind::Resolved)
+            && self.alert.is_some()
+            && self.alert == earlier.alert
     }
 
     /// Lets it share a text with others that have this predicate, which follows "25 nodes".

@@ -125,7 +125,8 @@ pub use staging::{DryRunView, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{
-    Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, Status, ValidatorStatus,
+    Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, RefusalView, Refusals,
+    RefusedNode, Status, ValidatorStatus,
 };
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;

@@ -24,7 +24,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let part = &app.part;
     let (streams, in_memory) = (part.streams.clone(), part.in_memory);
     let (now_ms, public_url) = (part.group.now_ms(), part.public_url.clone());
-    let alert_source = part.alerts.clone();
+    let (alert_source, refused) = (part.alerts.clone(), part.alerts.refused_members().clone());
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
     let (voters, voters_answering) = health.voters();
     let (checked, pool) = (part.checks.latest(), app.caches.pool.clone());
@@ -45,6 +45,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 feature_level: meta.level.0,
                 term: meta.term.0,
                 settled_ms: settled.map(|_| meta.settled_ms),
+                state_ms: state.is_created().then_some(meta.stamp_ms),
                 suspect_rounds: meta.suspect_rounds,
                 trusted_round: view::nonzero_round(meta.trusted),
                 queue: state.queue.len(),
@@ -75,6 +76,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 }),
                 closed: state.is_closed(),
                 forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
+                refusals: refused.view(state),
                 history: health.history.as_ref().map(HistoryReach::from),
                 backup: BackupStatus::of(state, now_ms),
                 alerts,

@@ -246,6 +246,24 @@ impl State {
         Ok(Reply::Changed { count: 1 })
     }
 
+    /// Makes the validators of an earlier incarnation the first set of this one.
+    pub(crate) fn start_validators(
+        &mut self,
+        set: &[Validator],
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<(), Rejection> {
+        self.require(Rule::ReturningNodes)?;
+        self.validators.check_keys(set.len())?;
+        self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
+        self.validators.start_version(self.meta.level);
+        self.store_validators(fx);
+        for validator in set {
+            decision.log_change(ChangeSubject::Validator(validator.node), String::new(), validator.address.clone(), fx);
+        }
+        Ok(())
+    }
+
     pub(crate) fn remove_validator(
         &mut self,
         node: NodeId,

@@ -30,10 +30,9 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
             is_cut_off |= report.has_fact(at, fact::UNCONFIRMED);
         }
     }
-    let lag_bound_ms = settings.timeout_ms() / SUSPECT_LAG_DIVISOR;
     for seat in report.seats.iter().filter(|seat| seat.reported) {
         result.partials += 1;
-        result.lagging += u32::from(seat.lag_ms > lag_bound_ms);
+        result.lagging += u32::from(is_lagging(seat.lag_ms, settings));
     }
     for (pinged, answered) in report.pinged.iter().zip(&report.answered).filter(|(pinged, _)| pinged.count_ones() >= 2)
     {
@@ -60,6 +59,11 @@ pub(crate) fn expected_positions(state: &State) -> impl Iterator<Item = usize> {
     let has_baseline = state.meta.trusted > RoundId(0);
     let members = state.queued().map(|(_, member)| member).enumerate();
     members.filter(move |(_, member)| has_baseline && is_expected(state, member, 1)).map(|(at, _)| at)
+}
+
+/// Whether a super with this longest delay in a round was too slow for it.
+pub fn is_lagging(lag_ms: u64, settings: &Settings) -> bool {
+    lag_ms > settings.timeout_ms() / SUSPECT_LAG_DIVISOR
 }
 
 /// The causes that follow from the numbers in the result: all except [`cause::CUT_OFF`] and [`cause::CHECKS`].

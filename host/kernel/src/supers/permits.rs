@@ -16,7 +16,15 @@ use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
-use crate::{AuthMethod, ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, Rule, State};
+use crate::{AuthMethod, ChangeSubject, ClusterId, Digest, Effects, NodeId, Rejection, Reply, Rule, State};
+
+/// How long a super that a restore has kept may take to return, ms.
+const RETURN_MS: u64 = 7 * 24 * 3_600_000;
+
+/// The secret of the permit of a super that a restore has kept. Anybody can derive it, but only that key can use it.
+pub fn return_secret(cluster: &ClusterId, node: NodeId) -> Vec<u8> {
+    Digest::of_parts(&[&cluster.genesis.0, &node.0]).0.into()
+}
 
 crate::named_enum! {
     /// A role that needs the operator's consent.
@@ -174,6 +182,27 @@ impl State {
             return Err(Rejection::WrongRole);
         }
         self.add_permit((digest, role, valid_ms), (None, format!("issued for a {}", role.name())), decision, fx)
+    }
+
+    /// Lets a super of an earlier incarnation join again, with its [`return_secret`].
+    pub(crate) fn permit_return(
+        &mut self,
+        node: NodeId,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<(), Rejection> {
+        self.require(Rule::ReturningNodes)?;
+        let digest = Digest::of(&return_secret(&self.meta.cluster, node));
+        // The restoring machine's clock may be behind the cluster's time.
+        self.issue_permit(
+            (digest, TrustedRole::Super, RETURN_MS),
+            Decision { now_ms: self.meta.stamp_ms, ..decision },
+            fx,
+        )?;
+        if let Some(permit) = self.permit_mut(digest) {
+            permit.used_by = Some(node);
+        }
+        Ok(())
     }
 
     /// `text` describes the permit in the change log.

@@ -161,8 +161,7 @@ impl State {
             row.unready_validators.clear();
             fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
         }
-        // Signatures name the genesis of the original cluster. The batches are therefore dropped, and an operator must
-        // add the validators again.
+        // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
         self.forget_records(fx);
         if restore.level.has(Rule::KeptRecords) {
             self.validators.add_facts(record_facts);

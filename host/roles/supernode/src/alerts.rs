@@ -13,6 +13,7 @@ mod forgeries;
 mod health;
 mod history;
 mod link;
+mod load;
 mod tracker;
 
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use std::time::{Duration, Instant};
 use api::view::Alert;
 use clock::TimeHealth;
 use copies::CopiesHealth;
-pub(crate) use decisions::failed_checks_hint;
+pub(crate) use decisions::suspect_hint;
 use forgeries::SuperForgeries;
 pub use health::Health;
 use history::HistoryWatch;
@@ -29,6 +30,7 @@ use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId};
 pub use link::LinkWatch;
+pub use load::LoadWatch;
 use net::listen::certificate::ServedCertificate;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
@@ -63,6 +65,8 @@ pub struct Alerts {
     history: HistoryWatch,
     refused_members: RefusedMembers,
     link_watch: LinkWatch,
+    load_watch: LoadWatch,
+    store: Arc<Store>,
     state: Arc<Mutex<AlertState>>,
 }
 
@@ -82,6 +86,7 @@ pub struct AlertSources {
 }
 
 struct AlertState {
+    is_watching: bool,
     /// The last settled round, and when this super first saw it.
     settled: (RoundId, Instant),
     firing: AlertTracker,
@@ -93,11 +98,12 @@ impl Alerts {
     pub fn new(sources: AlertSources) -> Self {
         let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged, certificate } = sources;
         let state = AlertState {
+            is_watching: false,
             settled: (RoundId(0), Instant::now()),
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
         };
-        let (history, state) = (HistoryWatch::new(store), Arc::new(Mutex::new(state)));
+        let (history, state) = (HistoryWatch::new(Arc::clone(&store)), Arc::new(Mutex::new(state)));
         Self {
             node,
             group,
@@ -110,6 +116,8 @@ impl Alerts {
             history,
             refused_members: RefusedMembers::default(),
             link_watch: LinkWatch::default(),
+            load_watch: LoadWatch::default(),
+            store,
             state,
         }
     }
@@ -122,6 +130,22 @@ impl Alerts {
     /// The doubts about this super's link, which its loop records.
     pub const fn link_watch(&self) -> &LinkWatch {
         &self.link_watch
+    }
+
+    /// The delays of this super, which its loop records.
+    pub const fn load_watch(&self) -> &LoadWatch {
+        &self.load_watch
+    }
+
+    /// Whether the super has finished its start. Until then it raises no alert, and knows of none that has ended.
+    pub fn is_watching(&self) -> bool {
+        self.lock().is_watching
+    }
+
+    /// Ends the start.
+    pub(crate) fn begin_watching(&self) {
+        let mut state = self.lock();
+        (state.is_watching, state.settled.1) = (true, Instant::now());
     }
 
     /// Updates the measurement behind [`Health::history`]. It reads the disk.
@@ -146,6 +170,7 @@ impl Alerts {
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
         let (streams, count_copies) = (self.hub.streams(), self.hub.copy_counter());
         let now_ms = self.group.now_ms();
+        let causes = self.suspect_causes();
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let set = state.validators.set.iter();
@@ -162,7 +187,7 @@ impl Alerts {
                 level: state.meta.level,
                 audit_reports: reports.collect(),
                 held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
-                suspect_rounds: decisions::suspect_rounds(state),
+                suspect_rounds: decisions::suspect_rounds(state, causes),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
                 refused_members: self.refused_members.alert(state),
@@ -181,6 +206,7 @@ impl Alerts {
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
             distant_member: self.group.distant_member(),
+            overload: self.load_watch.alert(),
             doubted_paths: self.link_watch.alerts(),
             stuck_batches: self.hub.stuck(),
             clock_off_ms: self.group.stamp().off_ms,
@@ -192,6 +218,12 @@ impl Alerts {
             members,
             ..health
         }
+    }
+
+    /// Why the last round is suspect; 0 if it is not, or if its record cannot be read.
+    fn suspect_causes(&self) -> u8 {
+        let round = self.group.read(|state| state.meta.suspect.then_some(state.meta.settled));
+        round.and_then(|round| self.store.round(round).ok()?).map_or(0, |record| record.guard_result.causes)
     }
 
     fn settled_ago(&self, settled: RoundId) -> Duration {
@@ -211,6 +243,9 @@ impl Alerts {
         let watching = async {
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
+                if !self.is_watching() {
+                    continue;
+                }
                 let alerts = self.clone();
                 let current = tokio::task::spawn_blocking(move || alerts.health().alerts()).await;
                 let Ok(problems) = current else { continue };

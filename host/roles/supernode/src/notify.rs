@@ -21,7 +21,7 @@ use members::ReportedMembers;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use net::tasks::Tasks;
-use open_alerts::{Leader, OpenAlert, OpenAlerts};
+use open_alerts::{Change, Leader, OpenAlert, OpenAlerts};
 use raft::Group;
 use rest::Context;
 use rest::bus::{Event, Start, Update};
@@ -59,8 +59,10 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
         loop {
             tokio::select! {
                 _ = ticks.tick() => {
-                    reporter.report_alerts(alerts.firing(), leader(), Instant::now());
-                    alerts_file.store(&reporter.alerts.open()).await;
+                    if alerts.is_watching() {
+                        reporter.report_alerts(alerts.firing(), leader(), Instant::now());
+                        alerts_file.store(&reporter.alerts.open()).await;
+                    }
                 }
                 update = events.next() => match update {
                     Some(Update::Event(event)) if event.kind == EventKind::Round => reporter.alerts.note_round(),
@@ -115,9 +117,9 @@ impl Reporter {
             let summary = "too many changes at once, so some were not reported";
             firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));
         }
-        for (kind, text) in self.alerts.update(&firing, leader, now) {
+        for Change { kind, key, text } in self.alerts.update(&firing, leader, now) {
             let text = format!("{} on {}: {text}", kind.name(), self.name);
-            (self.sink)(Notification::new(kind, system_time_ms(), &text));
+            (self.sink)(Notification::new(kind, system_time_ms(), &text).of_alert(key));
         }
     }
 

@@ -1,4 +1,4 @@
-//! Creates a cluster from a backup, in a data folder that contains no cluster. See `protocol.md#identity`.
+//! Creates a cluster from a backup, or from a super's own files. See `protocol.md#restores`.
 //!
 //! The file is written under a temporary name and renamed once it is complete, so a folder contains the whole
 //! cluster or none. The restored state has no log. The first start creates one, for a group that contains only this
@@ -25,13 +25,29 @@ use store::{Backup, Disk, StatementLimits, Store, StoreError};
 mod error;
 mod old_folders;
 mod previous;
+mod rejoin;
 
 pub use error::RestoreError;
 pub use previous::Previous;
-use previous::read_previous;
+use previous::{own_backup, read_previous};
+pub use rejoin::{RejoinError, Rejoined, rejoin};
 
+/// The extension of the new state until it is complete.
+const DRAFT: &str = "restoring";
 /// Commands that are stored in one transaction.
 const COMMIT_ENTRIES: usize = 1_000;
+
+/// What the operator has chosen.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RestoreOptions<'a> {
+    /// `None` takes the state in the data folder.
+    pub backup: Option<&'a Path>,
+    pub previous: Previous<'a>,
+    /// Whether a cluster in the data folder moves away, instead of preventing the restore.
+    pub replaces: bool,
+    /// Whether the other supers may [`rejoin`].
+    pub keeps_supers: bool,
+}
 
 /// A cluster that was created from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +65,10 @@ pub struct Restored {
     pub warnings: Vec<String>,
     /// The new path of the old data folder that an earlier restore had left.
     pub archived: Option<PathBuf>,
+    /// The new path of the data folder that this restore has replaced.
+    pub replaced: Option<PathBuf>,
+    /// The rest of the group. The files of these supers may be newer than all that the restore has read.
+    pub other_supers: Vec<Super>,
 }
 
 /// Reads a whole backup.
@@ -67,29 +87,34 @@ pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
 }
 
 /// Creates a cluster from a backup, for the super of this config.
-pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
+pub fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
     if config.role != Role::Super {
         return Err(RestoreError::Role { config: config.file.clone() });
     }
     if config.storage == Storage::Memory {
         return Err(RestoreError::Memory { config: config.file.clone() });
     }
-    let backup = open_backup(file)?;
+    let (state, log) = (config.data_dir.join(STATE_FILE), config.data_dir.join(LOG_FILE));
+    let occupied = [&state, &log].into_iter().find(|path| path.exists());
+    if options.replaces && store::is_in_use(&state) {
+        return Err(RestoreError::Running { file: state });
+    }
+    let file = options.backup.unwrap_or(&state);
+    let backup = options.backup.map_or_else(|| own_backup(&config.data_dir), open_backup)?;
     let from = backup.cluster().clone();
     if from.id != config.cluster_id {
         let id = config.cluster_id.clone();
         return Err(RestoreError::Cluster { config: config.file.clone(), backup: from, id });
     }
     keys::create_data_dir(&config.data_dir)?;
-    let (state, log) = (config.data_dir.join(STATE_FILE), config.data_dir.join(LOG_FILE));
-    if let Some(file) = [&state, &log].into_iter().find(|path| path.exists()) {
+    if let Some(file) = occupied.filter(|_| !options.replaces) {
         return Err(RestoreError::Occupied { file: file.clone() });
     }
     let (key, _) = NodeKey::load_or_create(&config.key_file)?;
     let mut genesis = [0; 16];
     getrandom::fill(&mut genesis).map_err(RestoreError::Random)?;
 
-    let draft = state.with_added_extension("restoring");
+    let draft = state.with_added_extension(DRAFT);
     let failed = |source: StoreError| RestoreError::Write { draft: draft.clone(), source };
     let store = Store::open(&Disk::file(&draft), config.history_max_bytes).map_err(failed)?;
     let store =
@@ -100,7 +125,7 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
     let founder = Super { node: key.id(), name: config.name.clone(), address: config.grpc.to_string() };
     let restore = Restore { genesis: Genesis(genesis), founder, now_ms, level: FeatureLevel::NEWEST };
     let mut warnings = Vec::new();
-    let written = read_previous(&cluster, previous, &config.data_dir, &mut warnings).and_then(|surviving| {
+    let written = read_previous(&cluster, options.previous, &config.data_dir, &mut warnings).and_then(|surviving| {
         let (mut entries, mut writes) = (Vec::new(), Vec::new());
         let mut apply = |cluster: &mut State, command: Command| {
             index += 1;
@@ -121,21 +146,26 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
         let rows_of = |payout: &Payout| {
             store.all_payout_rows(payout.number).map_err(|source| RestoreError::Read { file: file.into(), source })
         };
-        cluster.recover_from(&before, surviving, rows_of, |cluster, operation| {
+        let other_supers = cluster.other_supers_of(surviving.as_ref().map_or(&before, |files| &files.state));
+        cluster.recover_from(&before, surviving, options.keeps_supers, rows_of, |cluster, operation| {
             let reason = "applied again after a restore".into();
             apply(
                 cluster,
                 Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms, operation, author: None }),
             )
         })?;
-        store.commit(&entries, &writes).map_err(failed)
+        store.commit(&entries, &writes).map_err(failed).map(|()| other_supers)
     });
     // Close the store before its file is renamed. The data is already on disk.
     drop(store);
-    if let Err(error) = written {
-        let _best_effort = std::fs::remove_file(&draft);
-        return Err(error);
-    }
+    let discard_draft = |_: &RestoreError| drop(std::fs::remove_file(&draft));
+    let other_supers = written.inspect_err(discard_draft)?;
+    let replaced = occupied.map(|_| old_folders::move_away(&config.data_dir)).transpose();
+    let replaced = replaced
+        .map_err(|source| RestoreError::Move { folder: config.data_dir.clone(), source })
+        .inspect_err(discard_draft)?;
+    // The draft has moved with its folder.
+    let draft = replaced.as_ref().map_or(draft, |old| old.join(STATE_FILE).with_added_extension(DRAFT));
     files::move_new(&draft, &state).map_err(|source| {
         if source.kind() == io::ErrorKind::AlreadyExists {
             RestoreError::Occupied { file: state.clone() }
@@ -150,5 +180,15 @@ pub fn restore(config: &Config, file: &Path, previous: Previous<'_>, now_ms: u64
         None
     });
     let (round, report) = (cluster.meta.settled, RestoreStatus::of(&cluster).unconfirmed);
-    Ok(Restored { cluster: cluster.meta.cluster, from, round, node: key.id(), report, warnings, archived })
+    Ok(Restored {
+        cluster: cluster.meta.cluster,
+        from,
+        round,
+        node: key.id(),
+        report,
+        warnings,
+        archived,
+        replaced,
+        other_supers,
+    })
 }

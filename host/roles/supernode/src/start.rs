@@ -82,6 +82,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
         streams: part.streams.clone(),
         refused_members: part.alerts.refused_members().clone(),
         link_watch: part.alerts.link_watch().clone(),
+        load_watch: part.alerts.load_watch().clone(),
         order,
         warnings: part.warnings.clone(),
         metrics: Arc::clone(&part.metrics),

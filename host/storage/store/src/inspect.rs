@@ -58,6 +58,11 @@ fn read(disk: &Disk, kind: FileKind) -> Result<Inspection, StoreError> {
     }
 }
 
+/// Whether a running node has this file open.
+pub fn is_in_use(path: &Path) -> bool {
+    matches!(check_unused(path), Err(StoreError::InUse { .. }))
+}
+
 pub(crate) fn check_unused(path: &Path) -> Result<(), StoreError> {
     let failed = |source| StoreError::CannotOpen { path: path.to_owned(), source };
     match File::open(path).map_err(failed)?.try_lock_shared() {

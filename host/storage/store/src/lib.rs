@@ -64,7 +64,7 @@ pub use error::StoreError;
 use error::disk_error;
 pub use excerpt::{Excerpt, ExcerptPage, RoundFilter};
 pub use identity::{IdentityError, check_identity};
-pub use inspect::{Inspection, inspect};
+pub use inspect::{Inspection, inspect, is_in_use};
 use kernel::State;
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};

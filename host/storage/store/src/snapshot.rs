@@ -254,7 +254,13 @@ impl Backup {
     /// # Errors
     /// [`StoreError::NotASnapshot`]: the file is not a snapshot, is incomplete, or was created by a newer release.
     pub fn read(file: File) -> Result<Self, StoreError> {
-        let spool = Spool::of_file(file).map_err(not_a_snapshot)?;
+        Self::of_spool(Spool::of_file(file).map_err(not_a_snapshot)?)
+    }
+
+    /// Like [`Self::read`], for a snapshot of a store.
+    pub fn of_spool(spool: Spool) -> Result<Self, StoreError> {
+        // The first read packs the snapshot of a store. Only then is its length known.
+        spool.read(0, 1).map_err(not_a_snapshot)?;
         let head = check(&spool)?;
         if head.cluster.id.is_empty() {
             return Err(not_a_snapshot("it was created before its super had a cluster"));

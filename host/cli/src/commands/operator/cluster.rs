@@ -16,6 +16,7 @@ use serde_json::json;
 use super::backup::Backup;
 use super::confirm_restore::ConfirmRestore;
 use super::page::Page;
+use super::rejoin::Rejoin;
 use super::restore::Restore;
 use super::set::Set;
 use super::settings::ShowSettings;
@@ -37,6 +38,7 @@ pub enum Cluster {
     Time(Time),
     Backup(Backup),
     Restore(Restore),
+    Rejoin(Rejoin),
     ConfirmRestore(ConfirmRestore),
 }
 
@@ -53,6 +55,7 @@ impl Cluster {
             Self::Time(time) => time.run().await,
             Self::Backup(backup) => backup.run().await,
             Self::Restore(restore) => restore.run(),
+            Self::Rejoin(rejoin) => rejoin.run().await,
             Self::ConfirmRestore(confirm) => confirm.run().await,
         }
     }

@@ -9,11 +9,11 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, pluralize, sentences, short, time};
 use http::Method;
-use kernel::supers::restore::report::EXAMPLES;
+use kernel::supers::restore::report::{EXAMPLES, Subject};
 
 /// What a restore can only guess without a previous data folder.
 const WITHOUT_FILES: [&str; 6] = [
-    "  all other supers, validators, named operators, invitations and join tokens",
+    "  the supers that were not kept, and all validators, named operators, invitations and join tokens",
     "may be lost too, because no files of a super showed what followed the backup:",
     "  payouts, returns and claims: the next payout would pay the points of a lost one again",
     "  expulsions and key replacements: the refused keys could connect again",
@@ -86,6 +86,9 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     match report.recovered_until_ms {
         Some(until_ms) => lines.push(format!("  all that came after {}, where the super's files end", time(until_ms))),
         None => lines.extend(WITHOUT_FILES.map(String::from)),
+    }
+    if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
+        lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());
     }
     let is_cut = report.applied.iter().chain(&report.lost).any(|kind| kind.count as usize > EXAMPLES);
     if length == Length::Short && is_cut {

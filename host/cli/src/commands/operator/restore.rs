@@ -5,38 +5,47 @@ use std::path::PathBuf;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
-use commands::text::{note, write_note};
+use commands::setup::start_command;
+use commands::text::{field, note, write_note};
 use net::cluster_time::system_time_ms;
 use serde_json::json;
 use supernode::restore;
-use supernode::restore::{Previous, RestoreError};
+use supernode::restore::{Previous, RestoreError, RestoreOptions};
 
 use super::confirm_restore::{Length, report_text};
 
-/// Create a new cluster from a backup, on a super with an empty data folder
+/// Create a new cluster from a backup, or from this super's own files
 ///
-/// Points, wallets, standings, settings, policies and history are restored. The cluster gets a new genesis: payloads
-/// that were signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
-/// automatically, and no node is judged before it has reconnected. At first, the cluster has only this super. Start it
-/// with `pingward run`, then add the validators again with `pingward validators add`.
+/// Stop all supers first, and run this on the one whose files are newest; `pingward doctor` shows where they end. Points,
+/// wallets, standings, settings, policies and history are restored. The cluster gets a new genesis: payloads that were
+/// signed for the old one are not valid in it. Followers and validators that know this super's key reconnect
+/// automatically, and no node is judged before it has reconnected.
 ///
-/// If the previous data folder has survived, what followed the backup is applied again or listed as lost. Named operators,
-/// invitations and join tokens are not restored. The cluster closes no payout until an admin runs
-/// `pingward cluster confirm-restore`.
+/// If the previous data folder has survived, its validators return, and what followed the backup is applied again or
+/// listed as lost. Named operators, invitations and join tokens are not restored. The cluster closes no payout until an
+/// admin runs `pingward cluster confirm-restore`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
-  pingward cluster restore lab.backup --config super-1/node.toml")]
+#[command(after_help = "Examples:
+  pingward cluster restore lab.backup --replace --config super-1/node.toml
+  pingward cluster restore --replace --keep-supers      after the loss of the majority")]
 pub struct Restore {
-    /// The backup file
-    file: PathBuf,
+    /// The backup file; without it, the state in the data folder is restored
+    #[arg(required_unless_present = "replace")]
+    file: Option<PathBuf>,
+    /// Replace the cluster in the data folder, and keep that folder as data.old
+    #[arg(long)]
+    replace: bool,
+    /// Let the other supers return with `pingward cluster rejoin`; leave this out if a key may be stolen
+    #[arg(long)]
+    keep_supers: bool,
     /// The config of the super that will run the new cluster
     #[arg(long, value_name = "FILE", default_value = "node.toml")]
     config: PathBuf,
-    /// The previous data folder of any stopped super; the default is the config's with `.old` after its name
+    /// The previous data folder of any stopped super; the default is the config's, or that with `.old` after its name
     #[arg(long, value_name = "DIR")]
     previous: Option<PathBuf>,
     /// Apply nothing again, because the previous data folder is wrong or a thief had access to it
-    #[arg(long, conflicts_with = "previous")]
+    #[arg(long, conflicts_with = "previous", requires = "file")]
     no_previous: bool,
     #[command(flatten)]
     output: OutputOptions,
@@ -47,29 +56,46 @@ impl Restore {
         let config = config::load(&self.config, &config::environment())?;
         let default = if self.no_previous { Previous::None } else { Previous::Beside };
         let previous = self.previous.as_deref().map_or(default, Previous::Folder);
-        let restored = restore::restore(&config, &self.file, previous, system_time_ms()).map_err(restore_failure)?;
+        let options = RestoreOptions {
+            backup: self.file.as_deref(),
+            previous,
+            replaces: self.replace,
+            keeps_supers: self.keep_supers,
+        };
+        let restored = restore::restore(&config, options, system_time_ms()).map_err(restore_failure)?;
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         if let Some(folder) = &restored.archived {
             note(&format!("moved the old data folder of an earlier restore to {}", folder.display()));
+        }
+        if let Some(folder) = &restored.replaced {
+            note(&format!("moved the data folder to {}", folder.display()));
         }
         let report = &restored.report;
         write_note(&report.as_ref().map(|report| report_text(report, Length::Short)).unwrap_or_default());
         if !self.no_previous && report.as_ref().is_some_and(|report| report.recovered_until_ms.is_none()) {
             note("if any super still has its data folder, remove the new one, and restore again with --previous DIR");
         }
+        let others: Vec<String> = restored.other_supers.iter().map(|other| field(&other.display_name())).collect();
+        if !self.no_previous && !others.is_empty() {
+            note(&format!(
+                "warning: {} may know more, such as a payout. `pingward doctor` shows there where the files end; if that \
+                 is later, leave this super stopped, and restore on that one",
+                others.join(", ")
+            ));
+        }
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
         let summary = json!({
             "cluster": restored.cluster.to_string(), "from": restored.from.to_string(), "round": restored.round.0,
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
+            "other_supers": others,
         });
         self.output.print(&summary, |_| {
             format!(
-                "restored {}, as it was after round {}, as the new cluster {}; start this super: pingward run --config \
-                 {}\n",
+                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n",
                 restored.from,
                 restored.round.0,
                 restored.cluster,
-                self.config.display()
+                start_command(&self.config)
             )
         })
     }

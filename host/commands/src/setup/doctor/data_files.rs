@@ -6,9 +6,10 @@ use api::view::HistoryReach;
 use config::{Config, Role, Storage};
 use kernel::history_reach::Reach;
 use net::files::DAMAGED_EXTENSION;
-use store::{FileKind, Inspection, StoreError, inspect};
+use store::{FileKind, Inspection, StoppedSuper, StoreError, inspect};
 
 use super::{Finding, history};
+use crate::text::time;
 
 const CHECK: &str = "files";
 
@@ -40,7 +41,22 @@ fn check_super(folder: &Path, history_max_bytes: u64) -> Vec<Finding> {
         let detail = format!("{} is missing, or older than the other file", folder.join(kind.name()).display());
         Finding::problem(CHECK, detail, format!("put the current file back, or {}", kind.remedy()))
     });
-    intact.chain(lost).chain(reach.iter().flat_map(history::check)).collect()
+    intact.chain(lost).chain(end_of_stopped(folder)).chain(reach.iter().flat_map(history::check)).collect()
+}
+
+/// `None` for a super that runs, or that has no group to be compared with.
+fn end_of_stopped(folder: &Path) -> Option<Finding> {
+    let mut stopped = StoppedSuper::read(&folder.join(FileKind::State.name())).ok()?;
+    // Without its log, a restore too gets only the stored state.
+    let _reported_above = stopped.apply_log(&folder.join(FileKind::Log.name()));
+    let meta = &stopped.state.meta;
+    (meta.seats.len() > 1).then(|| end_of_files(meta.settled.0, meta.stamp_ms))
+}
+
+/// What an operator compares between the supers before a restore. Two changes can fall into one second.
+pub(super) fn end_of_files(round: u64, time_ms: u64) -> Finding {
+    let time = time(time_ms).replace('Z', &format!(".{:03}Z", time_ms % 1_000));
+    Finding::ok(CHECK, format!("this super's files end at {time}, after round {round}"))
 }
 
 /// The file without which the other one cannot be used. An argument is `None` if its file does not exist.

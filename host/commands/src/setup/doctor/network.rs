@@ -23,7 +23,8 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::super::health::local_api;
-use super::{Finding, Verdict, backup, differences, history, service, url};
+use super::super::start_command;
+use super::{Finding, Verdict, backup, data_files, differences, history, service, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::own_port;
@@ -64,11 +65,7 @@ pub(super) async fn check(config: &Config) -> Result<Vec<Finding>, Failure> {
         supers.extend(added);
         own_key.is_some()
     } else {
-        findings.push(Finding::warning(
-            "node",
-            "it is not running",
-            format!("pingward run --config {}", config.file.display()),
-        ));
+        findings.push(Finding::warning("node", "it is not running", start_command(&config.file)));
         listen("listen.rest", config.rest, &mut findings).await;
         let listener = match config.role {
             Role::Follower => None,
@@ -119,6 +116,9 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     if status.own.is_some_and(|own| own.service != config.service.as_ref().map(ServiceView::from)) {
         let detail = "the running node declares another service than its config";
         findings.push(Finding::warning("service", detail, "restart the node"));
+    }
+    if let Some(group) = status.group.as_ref().filter(|group| group.voters > Some(1)) {
+        findings.extend(status.round.zip(group.state_ms).map(|(round, ms)| data_files::end_of_files(round, ms)));
     }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));

@@ -50,6 +50,7 @@ alert_codes! {
     NoMajority = "no_majority", EachSuper;
     NoRounds = "no_rounds", EachSuper;
     SuperDistant = "super_distant", EachSuper;
+    SuperOverloaded = "super_overloaded", EachSuper;
     StateDiverged = "state_diverged", Cluster;
     ForgedCommand = "forged_command", EachSuper;
     ClockOff = "clock_off", EachSuper;

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use super::{
     Cause, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    OutageView, ReliabilityView, RoundSummary, StateView,
+    OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
 
 /// What was seen and decided about a member in a round, and what comes next.
@@ -303,6 +303,10 @@ pub struct Situation {
     #[serde(default)]
     #[schema(required = true)]
     pub refused: Option<String>,
+    /// Why the answering super refuses its connections, at a limit or otherwise; null if it has a place at any super.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub refusal: Option<RefusalView>,
     /// The worse standings that it reaches if it misses all rounds from now on; empty while an excuse delays the misses.
     pub thresholds: Vec<ThresholdView>,
     /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.

@@ -125,6 +125,8 @@ pub struct GroupStatus {
     pub term: u64,
     /// Time of the last settlement, ms since 1970; null before the first.
     pub settled_ms: Option<u64>,
+    /// Time of the last change in this super's state, ms since 1970; null if it has no cluster yet.
+    pub state_ms: Option<u64>,
     /// Number of consecutive suspect rounds up to the last one.
     pub suspect_rounds: u32,
     /// The last round that was not suspect; null if there was none.
@@ -173,6 +175,8 @@ pub struct GroupStatus {
     #[serde(default)]
     #[schema(required = true)]
     pub forgeries: Vec<ForgeryView>,
+    /// The nodes that this super has lately refused, and that have no connection; null if there are none.
+    pub refusals: Option<Refusals>,
     /// How far back the history of this super reaches; null until it has joined a group and measured its history.
     pub history: Option<HistoryReach>,
     /// The last backup of the cluster; null below feature level 8, which records none.
@@ -181,6 +185,37 @@ pub struct GroupStatus {
     #[serde(default)]
     #[schema(required = true)]
     pub alerts: Vec<Alert>,
+}
+
+/// The nodes that a super refuses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Refusals {
+    /// Number of nodes. It includes at most 100 that are no members.
+    pub count: usize,
+    /// The first 20, beginning with the members.
+    pub nodes: Vec<RefusedNode>,
+}
+
+/// A node that tries to connect to a super.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RefusedNode {
+    /// Its key.
+    pub node: String,
+    /// The name that it gives itself; null if it has none.
+    pub name: Option<String>,
+    /// Whether it has ever joined.
+    pub member: bool,
+    /// Why it is refused.
+    pub refusal: RefusalView,
+}
+
+/// Why a super refuses the connections of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RefusalView {
+    /// The code of the refusal, such as `port_mismatch`, `port_taken`, `full`, `outdated` or `not_invited`.
+    pub code: Cow<'static, str>,
+    /// The reason in words.
+    pub reason: String,
 }
 
 /// The last backup that a client has reported as stored.

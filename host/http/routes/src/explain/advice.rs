@@ -109,6 +109,10 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         _ if now.refused.is_some() => {
             step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
         }
+        _ if now.refusal.is_some() => {
+            let text = "The node runs, but the supers refuse it. Its log says what you or the operator must change.";
+            step("refused", text, in_folder("doctor"))
+        }
         Some(fault) if background.latest.condition == Condition::Maintenance => {
             end_maintenance(repair(fault, background).text, explanation)
         }

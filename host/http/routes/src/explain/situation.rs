@@ -55,6 +55,11 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text.extend(now.refused.as_ref().map(|limit| {
         Sentence::from(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes."))
     }));
+    text.extend(
+        now.refusal.as_ref().filter(|_| now.refused.is_none()).map(|refusal| {
+            Sentence::from(format!("It tries to connect, but the supers refuse it: {}.", refusal.reason))
+        }),
+    );
     text.extend(now.maintenance.as_ref().map(|window| {
         let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
         start.text(" to ").time(window.end_ms).text(".")

@@ -316,6 +316,8 @@ rules! {
     KeptRecords = 9,
     /// Every super names its incarnation in the messages of Raft.
     RaftIncarnation = 9,
+    /// After a restore, the validators of the surviving files return, and the other supers if the operator keeps them.
+    ReturningNodes = 9,
 }
 
 #[cfg(test)]

@@ -69,7 +69,7 @@ pub(super) fn between(now: &State, later: &State) -> Vec<Difference> {
     for (digest, row) in policies.iter().filter(|(digest, _)| !now.policies.contains_key(digest)) {
         it.lose(Subject::Policies, row.slot, format!("{} was staged", describe_policy(later, Some(*digest))));
     }
-    for validator in &validators.set {
+    for validator in validators.set.iter().filter(|it| now.validators.get(&it.node).is_none()) {
         it.lose(Subject::Validators, &validator.name, format!("{}@{}", validator.node, validator.address));
     }
     contents.keys().for_each(|batch| it.lose(Subject::Records, format!("batch {batch}"), "it was not sealed"));
@@ -173,7 +173,9 @@ impl Comparison<'_> {
             records: _,
         } = meta;
         let (now, later) = (self.now, self.later);
-        for holder in seats.iter().map(|row| &row.holder).filter(|holder| Some(holder.node) != now.only_super()) {
+        let is_kept =
+            |node| now.meta.has_seat(node) || now.meta.permits.iter().flatten().any(|it| it.used_by == Some(node));
+        for holder in seats.iter().map(|row| &row.holder).filter(|holder| !is_kept(holder.node)) {
             self.lose(Subject::Supers, holder.display_name(), format!("{}@{}", holder.node, holder.address));
         }
         for paid in &compensated.0 {

@@ -26,7 +26,7 @@ use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::{Join, NodeId, Operation, Points, Rule, SettingChange, Settings, State};
+use crate::{Join, NodeId, Operation, Points, Rule, SettingChange, Settings, State, Super};
 
 /// The settings that are applied again. They keep data private, which cannot wait for an admin.
 const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
@@ -47,17 +47,22 @@ pub struct SurvivingFiles {
 impl State {
     /// Completes this state, which a restore has just made from `backup`.
     ///
-    /// `rows_of` reads the rows of a payout of the backup, and `apply` must apply an operation to this state.
+    /// With `keeps_supers`, the other supers of the newer state may rejoin. `rows_of` reads the rows of a payout of the backup, and `apply` must apply an operation to this state.
     pub fn recover_from<E>(
         &mut self,
         backup: &Self,
         files: Option<SurvivingFiles>,
+        keeps_supers: bool,
         mut rows_of: impl FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
         mut apply: impl FnMut(&mut Self, Operation) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut run = |state: &mut Self, steps: Vec<Recovery>| {
             steps.into_iter().try_for_each(|step| apply(state, Operation::Recover(Box::new(step))))
         };
+        if keeps_supers {
+            let others = self.other_supers_of(files.as_ref().map_or(backup, |files| &files.state));
+            run(self, others.into_iter().map(Recovery::Super).collect())?;
+        }
         let mut paid = Totals::default();
         for payout in backup.payouts.values() {
             paid.add_all(&paid_by(Some(payout), &rows_of(payout)?));
@@ -103,6 +108,8 @@ impl State {
             let steps = phase(self, &later);
             run(self, steps)?;
         }
+        let steps = returning_validators(self, backup, &later);
+        run(self, steps)?;
         let (mut branches, mut corrections) = (later.branches(paid_later), later.corrections());
         if later.shares_root_with(backup) {
             branches = branches::merge(backup_branches, branches);
@@ -118,6 +125,12 @@ impl State {
         run(self, store_branches(branches, corrections))?;
         let lost = [describe_fork(backup, &later), overdrafts, super::losses::between(self, &later)].concat();
         run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
+    }
+
+    /// The supers of an earlier state, except the one that has restored this one.
+    pub fn other_supers_of(&self, earlier: &Self) -> Vec<Super> {
+        let holders = earlier.meta.seats.iter().map(|row| &row.holder);
+        holders.filter(|holder| !self.meta.has_seat(holder.node)).cloned().collect()
     }
 
     /// This state's copy of a payout of another state. Its number may differ, and either may have its second name.
@@ -410,4 +423,13 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
 fn signers(now: &State, later: &State) -> Vec<Recovery> {
     let facts = now.new_record_facts(later.record_facts()).filter(|_| now.has(Rule::KeptRecords));
     facts.map(Recovery::Records).into_iter().collect()
+}
+
+/// After a fork, either side may have removed a validator for a reason, so only those of both sides return.
+fn returning_validators(now: &State, backup: &State, later: &State) -> Vec<Recovery> {
+    let mut set = later.validators.set.clone();
+    set.retain(|it| {
+        !now.meta.has_seat(it.node) && (later.includes(backup) || backup.validators.get(&it.node).is_some())
+    });
+    Vec::from_iter((!set.is_empty()).then_some(Recovery::Validators(set)))
 }

@@ -30,9 +30,10 @@ use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
 use crate::records::past::RecordFacts;
+use crate::records::validators::Validator;
 use crate::{
     ChangeSubject, ClusterEvent, Effects, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, Rule,
-    SettingChange, State,
+    SettingChange, State, Super,
 };
 
 /// One step; see [`Operation::Recover`](crate::Operation::Recover).
@@ -108,6 +109,12 @@ pub enum Recovery {
     /// The sets of validators that followed the backup, and the records that they sealed.
     #[n(26)]
     Records(#[n(0)] RecordFacts),
+    /// The first set of the new incarnation. Added one by one, the first validator could seal alone for that version.
+    #[n(27)]
+    Validators(#[n(0)] Vec<Validator>),
+    /// A super of the earlier incarnation gets a permit that only its key can use.
+    #[n(28)]
+    Super(#[n(0)] Super),
 }
 
 /// The claims of a member since the backup, as one.
@@ -126,10 +133,22 @@ pub struct ClaimAgain {
 }
 
 impl Recovery {
-    /// The line of the report for this step.
+    /// The lines of the report for this step.
+    fn differences(&self, now_ms: u64) -> Vec<Difference> {
+        let Self::Validators(set) = self else { return Vec::from_iter(self.difference(now_ms)) };
+        let line =
+            |it: &Validator| Difference::applied(Subject::Validators, &it.name, format!("{}@{}", it.node, it.address));
+        set.iter().map(line).collect()
+    }
+
     fn difference(&self, now_ms: u64) -> Option<Difference> {
         Some(match self {
-            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) | Self::Corrections(_) => return None,
+            Self::Begin(..) | Self::Lost(_) | Self::Branch(_) | Self::Corrections(_) | Self::Validators(_) => {
+                return None;
+            }
+            Self::Super(it) => {
+                Difference::applied(Subject::Supers, it.display_name(), format!("{}@{}", it.node, it.address))
+            }
             Self::Records(facts) => Difference::applied(Subject::Signers, facts.sets.last()?.genesis, ""),
             Self::Owner(node, ..) => Difference::applied(Subject::Owners, node, ""),
             Self::Key(old, KeyStatus::Replaced { by, .. }) | Self::NextKey(old, by) => {
@@ -191,10 +210,10 @@ impl State {
         }
         let is_applied = self.apply_step(step, decision, fx);
         // From feature level 7 on, the last steps list all that is not applied.
-        if let Some(difference) = step.difference(self.meta.stamp_ms)
-            && (is_applied || !self.has(Rule::WholeRestoreReport))
-        {
-            self.report_differences(Vec::from([Difference { is_applied, ..difference }]), fx);
+        let mut differences = step.differences(self.meta.stamp_ms);
+        if !differences.is_empty() && (is_applied || !self.has(Rule::WholeRestoreReport)) {
+            differences.iter_mut().for_each(|difference| difference.is_applied = is_applied);
+            self.report_differences(differences, fx);
         }
         Ok(Reply::Done)
     }
@@ -238,6 +257,8 @@ impl State {
             Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
             Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
             Recovery::Records(facts) => return self.add_record_facts(facts, fx).is_ok(),
+            Recovery::Validators(set) => return self.start_validators(set, decision, fx).is_ok(),
+            Recovery::Super(holder) => return self.permit_return(holder.node, decision, fx).is_ok(),
             Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {

@@ -4,6 +4,7 @@
 
 use api::view::{Alert, AlertCode, FailureView};
 use kernel::policies::decide::Slot;
+use kernel::round::cause;
 use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, State};
 
@@ -43,21 +44,31 @@ pub struct FailingPolicy {
     limit: Option<String>,
 }
 
-pub(super) fn suspect_rounds(state: &State) -> Option<SuspectRounds> {
+/// `causes` are those of the last round.
+pub(super) fn suspect_rounds(state: &State, causes: u8) -> Option<SuspectRounds> {
     let count = state.meta.suspect_rounds;
-    (u64::from(count) >= state.meta.settings.suspect_rounds).then(|| {
-        let hint = failed_checks_hint(state).unwrap_or(
-            "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`",
-        );
-        SuspectRounds { count, hint }
-    })
+    (u64::from(count) >= state.meta.settings.suspect_rounds)
+        .then(|| SuspectRounds { count, hint: suspect_hint(state, causes) })
 }
 
-/// The advice for a suspect round; `None` unless more members failed a check that counts than served, and than were silent.
-pub(crate) fn failed_checks_hint(state: &State) -> Option<&'static str> {
+/// The advice for suspect rounds, by the causes of the last one. Slow supers miss nodes, so lag comes first.
+pub(crate) fn suspect_hint(state: &State, causes: u8) -> &'static str {
     let count = |wanted| state.queued().filter(|(_, member)| state.facts_of(member).observation == wanted).count();
     let silent = count(Observation::NoAnswer) + count(Observation::NotSeen);
-    (count(Observation::FailedCheck) > count(Observation::Served).max(silent)).then_some(FAILED_CHECKS_HINT)
+    if causes & cause::LAG != 0 {
+        "the supers are overloaded. Give their machines more processor time, or make the rounds longer with `pingward \
+         cluster set round.interval_ms DURATION`"
+    } else if count(Observation::FailedCheck) > count(Observation::Served).max(silent) {
+        FAILED_CHECKS_HINT
+    } else if causes & cause::CHECKS != 0 {
+        "most checks of one super fail. Check its clock and its firewall"
+    } else if causes == cause::DISAGREEMENT {
+        "the supers reach different nodes. Check the network between the supers and the nodes"
+    } else if causes == cause::LEADER {
+        "the leader changes in each round. `pingward cluster members` shows which supers answer"
+    } else {
+        "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
+    }
 }
 
 pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<UnreadyPolicy> {
@@ -145,7 +156,7 @@ mod tests {
 
     fn alerts(state: &State) -> Vec<Alert> {
         let health = Health {
-            suspect_rounds: suspect_rounds(state),
+            suspect_rounds: suspect_rounds(state, cause::MISSING),
             unready_policies: unready_policies(state, SUPER),
             failing_policies: failing_policies(state),
             ..Health::default()
@@ -169,6 +180,8 @@ mod tests {
         assert_eq!(alerts(&state), []);
         state.meta.suspect_rounds = 3;
         assert_eq!(alerts(&state)[0].code, "rounds_suspect");
+        let overloaded = suspect_hint(&state, cause::LAG | cause::MISSING);
+        assert!(overloaded.contains("overloaded") && !overloaded.contains("rounds accept"), "{overloaded}");
     }
 
     #[test]

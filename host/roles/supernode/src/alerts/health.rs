@@ -29,6 +29,7 @@ pub struct Health {
     /// The supers of the group.
     pub members: Vec<Member>,
     pub distant_member: Option<DistantMember>,
+    pub overload: Option<Alert>,
     /// The leader; `None` if there is none, or if it does not answer.
     pub leader: Option<NodeId>,
     /// Whether this super leads.
@@ -74,7 +75,7 @@ pub struct Health {
     pub has_wrong_state: bool,
     /// Why this super is excluded from its group, with the cure.
     pub exclusion: Option<String>,
-    /// The number of members that find no place, and the alert about them.
+    /// The number of members that are refused, and the alert about them.
     pub refused_members: Option<(usize, Alert)>,
     /// One alert for each path of this super's link that is in doubt.
     pub doubted_paths: Vec<Alert>,
@@ -138,6 +139,7 @@ impl Health {
                 ),
             ));
         }
+        all.extend(self.overload.clone());
         // A wrong state has its own alert.
         if let Some(why) = self.exclusion.as_ref().filter(|_| !self.has_wrong_state) {
             all.push(
@@ -147,9 +149,9 @@ impl Health {
         if let Some(lost) = self.lost_majority() {
             all.push(AlertCode::NoMajority.alert(
                 format!("{lost}: rounds are not settled, and no change is possible"),
-                "start a majority of the supers again; if they are lost permanently, `pingward cluster backup FILE \
-                 --read local` on this super and `pingward cluster restore FILE` create a new cluster from its \
-                 state",
+                "start a majority of the supers again. If they are lost for good, stop all supers, and run `pingward \
+                 cluster restore --replace --keep-supers` on the one whose files are newest; `pingward doctor` shows \
+                 where they end",
             ));
         } else if !self.members.is_empty() && self.settled_ago > self.interval * LATE_ROUNDS + ALERT_DELAY {
             let hint = if self.leads {
@@ -183,12 +185,13 @@ impl Health {
             let (code, hint) = if report.is_difference {
                 (
                     AlertCode::StatementRefused,
-                    "`pingward audit` repeats the check; `pingward statement status` shows all validators",
+                    "`pingward audit` repeats the check. Once you have corrected the effects, the validator's operator \
+                     sets statements.accept_until_round to the current round, and restarts it",
                 )
             } else {
                 (
                     AlertCode::StatementUnchecked,
-                    "see that validator's log; `pingward statement status` shows all validators",
+                    "that validator's log has the cure; `pingward statement status` shows all validators",
                 )
             };
             all.push(code.alert(format!("the validator {name} signs no statements: {problem}"), hint).about(name));

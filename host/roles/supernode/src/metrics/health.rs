@@ -33,6 +33,8 @@ impl Health {
         series.add_gauge("has_leader", help, Some(u32::from(has_leader)));
         let help = "1 if the round trip to another super is too long for cluster.heartbeat_ms";
         series.add_gauge("group_too_distant", help, Some(u32::from(self.distant_member.is_some())));
+        let help = "1 while this super is too slow for its rounds";
+        series.add_gauge("overloaded", help, Some(u32::from(self.overload.is_some())));
         let (lags, answers) = (Family::<ByNode, Gauge>::default(), Family::<ByNode, Gauge>::default());
         for member in &self.members {
             let label = ByNode { node: member.key.to_string(), name: member.name.clone() };
@@ -57,7 +59,7 @@ impl Health {
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
                     above 0";
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
-        let help = "Members that this super refuses for capacity, and that answer no other super";
+        let help = "Members that this super refuses for capacity or for their port, and that answer no other super";
         series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
         series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.len()));

@@ -31,7 +31,19 @@ pub(super) struct OpenAlert {
     summary: String,
 }
 
+/// An alert begins or ends.
+pub(super) struct Change {
+    pub kind: Kind,
+    /// The same for an alert and its end.
+    pub key: String,
+    pub text: String,
+}
+
 impl OpenAlert {
+    fn change(&self, kind: Kind, text: String) -> Change {
+        Change { kind, key: format!("{} {}", self.code, self.about), text }
+    }
+
     fn is(&self, alert: &Alert) -> bool {
         self.code == alert.code && self.about == alert.about
     }
@@ -42,6 +54,7 @@ pub(super) struct OpenAlerts {
     open: Vec<OpenAlert>,
     /// The leader at the last update, and since when it has been the same.
     leader: Option<(Leader, Instant)>,
+    first_update: Option<Instant>,
     /// Rounds that were settled since this process started.
     rounds_seen: u32,
 }
@@ -49,7 +62,7 @@ pub(super) struct OpenAlerts {
 impl OpenAlerts {
     /// Continues with the alerts of the previous process run.
     pub const fn new(open: Vec<OpenAlert>) -> Self {
-        Self { open, leader: None, rounds_seen: 0 }
+        Self { open, leader: None, first_update: None, rounds_seen: 0 }
     }
 
     pub fn open(&self) -> &[OpenAlert] {
@@ -60,17 +73,21 @@ impl OpenAlerts {
         self.rounds_seen = self.rounds_seen.saturating_add(1);
     }
 
-    /// Compares the open alerts with those that are firing. Returns the kind and text of each notification to send.
-    pub fn update(&mut self, firing: &[Alert], leader: Leader, now: Instant) -> Vec<(Kind, String)> {
+    /// Compares the open alerts with those that are firing. Returns what must be sent.
+    pub fn update(&mut self, firing: &[Alert], leader: Leader, now: Instant) -> Vec<Change> {
+        // A leader that is cut off sees every other super and validator as lost, while the rest may work.
+        let has_majority = firing.iter().all(|alert| alert.code != AlertCode::NoMajority.name());
+        let leader = if has_majority { leader } else { Leader::Unknown };
         let since = self.leader.filter(|(before, _)| *before == leader).map_or(now, |(_, since)| since);
         self.leader = Some((leader, since));
-        let is_up_to_date = now.duration_since(since) >= DETECTION_TIME;
+        let started = *self.first_update.get_or_insert(now);
         let mut changes = Vec::new();
         self.open.retain(|open| {
             // A super that has just started needs several rounds to notice that they are late, or that checks have
             // a problem.
             let code = AlertCode::parse(&open.code);
-            let is_unknown = !is_up_to_date
+            let measures_since = if leader == Leader::This && !is_of_each_super(&open.code) { since } else { started };
+            let is_unknown = now.duration_since(measures_since) < DETECTION_TIME
                 || code == Some(AlertCode::NoRounds) && self.rounds_seen == 0
                 || code.is_some_and(|code| ROUND_ALERTS.contains(&code) || code == AlertCode::LinkDoubted)
                     && self.rounds_seen <= LASTING_ROUNDS;
@@ -84,14 +101,15 @@ impl OpenAlerts {
                 Leader::Other => "; another super leads now, and sends its own alert if the problem lasts",
                 Leader::Unknown => return true,
             };
-            changes.push((Kind::Resolved, format!("{}{note}", open.summary)));
+            changes.push(open.change(Kind::Resolved, format!("{}{note}", open.summary)));
             false
         });
         for alert in firing.iter().filter(|alert| leader == Leader::This || is_of_each_super(&alert.code)) {
             if !self.open.iter().any(|open| open.is(alert)) {
-                changes.push((Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
                 let (code, about, summary) = (alert.code.to_string(), alert.about.clone(), alert.summary.clone());
-                self.open.push(OpenAlert { code, about, summary });
+                let open = OpenAlert { code, about, summary };
+                changes.push(open.change(Kind::Alert, format!("{}; {}", alert.summary, alert.hint)));
+                self.open.push(open);
             }
         }
         changes
@@ -113,7 +131,7 @@ mod tests {
             *now += Duration::from_secs(1);
             alerts.update(&firing, leader, *now)
         };
-        (0..10).flat_map(second).map(|(kind, text)| format!("{} {text}", kind.name())).collect()
+        (0..10).flat_map(second).map(|Change { kind, text, .. }| format!("{} {text}", kind.name())).collect()
     }
 
     fn restarted(alerts: &OpenAlerts) -> OpenAlerts {
@@ -127,9 +145,18 @@ mod tests {
         assert_eq!(run(alerts, now, &["super_silent", "no_majority"], Leader::Unknown), ["alert no_majority; hint"]);
         assert_eq!(
             run(alerts, now, &["super_silent"], Leader::This),
-            ["alert super_silent; hint", "resolved no_majority"]
+            ["resolved no_majority", "alert super_silent; hint"]
         );
         assert_eq!(run(alerts, now, &[], Leader::This), ["resolved super_silent"]);
+    }
+
+    #[test]
+    fn a_leader_that_is_cut_off_reports_only_that() {
+        let (alerts, now) = (&mut OpenAlerts::new(Vec::new()), &mut Instant::now());
+        let firing = ["super_silent", "validators_missing", "no_majority"];
+        assert_eq!(run(alerts, now, &firing, Leader::This), ["alert no_majority; hint"]);
+        let returned = alerts.update(&[], Leader::Other, *now);
+        assert_eq!(returned.iter().map(|change| change.kind).collect::<Vec<_>>(), [Kind::Resolved]);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::Arc;
+use std::time::Instant;
 
 use api::text::{set_command, stage_command};
 use config::{Component, Config, PolicySource, builtin};
@@ -27,6 +28,7 @@ pub(super) struct LoadedFile {
     first_entries: BTreeMap<FileKey, FileEntry>,
     pub policies: BTreeMap<Slot, FilePolicy>,
     pub not_loaded: Option<NotLoaded>,
+    pub loaded: Instant,
 }
 
 /// The policy of one slot in the file.
@@ -83,7 +85,7 @@ impl PolicyManager {
             file.take().map_or_else(|| (reading.entries.clone(), None), |file| (file.first_entries, file.not_loaded));
         let edited = reading.entries.iter().filter(|(key, entry)| first_entries.get(key) != Some(entry));
         reading.unreported = edited.map(|(key, _)| key.clone()).collect();
-        *file = Some(LoadedFile { reading, first_entries, policies, not_loaded });
+        *file = Some(LoadedFile { reading, first_entries, policies, not_loaded, loaded: Instant::now() });
         Ok(())
     }
 

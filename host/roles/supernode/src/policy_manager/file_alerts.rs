@@ -1,5 +1,7 @@
 //! Alerts about edits of config files that have not applied. Each edit is in exactly one of them.
 
+use std::time::Duration;
+
 use api::view::{Alert, AlertCode};
 use kernel::operator::config_file::{FileKey, FileValue, Hold, UnappliedEdit};
 use kernel::policies::approval::ApprovalError;
@@ -9,6 +11,8 @@ use server::NotLoaded;
 use super::config_file::{LoadedFile, command_for};
 use super::{Obstacle, PolicyManager, ProposalResult, Waiting, describe_rejection};
 
+/// A busy machine can take this long to compile a large component.
+const STAGING_TIME: Duration = Duration::from_secs(300);
 /// An alert describes this many problems, and counts the others.
 const NAMED_PROBLEMS: usize = 8;
 
@@ -46,6 +50,7 @@ impl PolicyManager {
             for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
                 match waiting_policy(state, file, edit) {
                     Some(policy) => waiting.push(policy),
+                    None if is_being_staged(file, edit) => {}
                     None if edit.supers == [node] && !state.accepts_file_of(node) => {
                         local.push(describe(state, file, edit))
                     }
@@ -65,6 +70,13 @@ impl PolicyManager {
 fn own_result<'a>(file: &'a LoadedFile, edit: &UnappliedEdit) -> Option<&'a ProposalResult> {
     let FileKey::Policy(slot) = &edit.key else { return None };
     file.policies.get(slot).filter(|_| edit.supers.contains(&file.reading.node))?.result.as_ref()
+}
+
+/// Whether this super is still compiling the policy of an edit, and has not taken unusually long.
+fn is_being_staged(file: &LoadedFile, edit: &UnappliedEdit) -> bool {
+    let is_own_policy =
+        matches!(edit.entry.effective, FileValue::Policy(_)) && edit.supers.contains(&file.reading.node);
+    is_own_policy && edit.hold.is_none() && own_result(file, edit).is_none() && file.loaded.elapsed() < STAGING_TIME
 }
 
 fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Option<Waiting> {
@@ -99,9 +111,10 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
             Some(ProposalResult::Refused { findings, .. }) => {
                 (format!("the policy is rejected: {}", findings.join("; ")), "correct the file, and reload it".into())
             }
-            _ if edit.supers.contains(&file.reading.node) => {
-                ("this super is still staging the policy".into(), "wait; a large component can take minutes".into())
-            }
+            _ if edit.supers.contains(&file.reading.node) => (
+                "this super is still staging the policy".into(),
+                "see its log, and check the load of its machine".into(),
+            ),
             _ => (
                 "the policy is rejected, or is still being staged".into(),
                 "see `pingward status` on a super with that file; start it if it is down".into(),

@@ -53,6 +53,19 @@ pub enum RestoreError {
         /// The cluster's file.
         file: PathBuf,
     },
+    #[error("the super is running; nothing was restored")]
+    Running {
+        /// Its state file.
+        file: PathBuf,
+    },
+    #[error("the state of this super cannot be restored: {why}")]
+    OwnState {
+        /// Its state file.
+        file: PathBuf,
+        why: String,
+    },
+    #[error("the data folder cannot be moved: {source}; nothing was restored")]
+    Move { folder: PathBuf, source: io::Error },
     /// The previous data folder cannot be read, or has no later state of the backup's cluster.
     #[error("the previous data folder cannot be used: {why}")]
     Previous {
@@ -105,6 +118,9 @@ impl RestoreError {
             Self::Unreadable { file, .. }
             | Self::Incomplete { file, .. }
             | Self::Occupied { file }
+            | Self::Running { file }
+            | Self::OwnState { file, .. }
+            | Self::Move { folder: file, .. }
             | Self::Previous { file, .. }
             | Self::Read { file, .. }
             | Self::Write { draft: file, .. } => Some(file),
@@ -124,10 +140,12 @@ impl RestoreError {
             Self::Role { .. } => "pass the config of a super with --config FILE".into(),
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),
             Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),
-            Self::Occupied { file } => format!(
-                "name another node.data_dir in the config, and add --previous {}, so that payouts and other decisions \
-                 after the backup are applied again",
-                file.parent().unwrap_or(file).display()
+            Self::Occupied { .. } => "add --replace, which keeps the folder as data.old".into(),
+            Self::Running { .. } => "stop all supers first".into(),
+            Self::OwnState { .. } => "name a backup, or restore on another super".into(),
+            Self::Move { folder, .. } => format!(
+                "if it is a mount point, name another node.data_dir in the config, and a backup, and add --previous {}",
+                folder.display()
             ),
             Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
             Self::Write { draft, .. } => format!("check the disk; remove {} before you try again", draft.display()),

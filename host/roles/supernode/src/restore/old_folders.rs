@@ -1,4 +1,4 @@
-//! The folders that `mv data data.old` leaves before each restore.
+//! The old data folders that restores leave, also after `mv data data.old` by hand.
 //!
 //! If `data.old` exists, that command moves `data` into it, and fails if `data.old/data` exists too. So a restore ends with the
 //! newest folder as `data.old`, and the earlier ones as `data.old.1`, `data.old.2` and so on. It deletes none.
@@ -6,12 +6,13 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use net::files::STATE_FILE;
+use net::files::{STATE_FILE, create_private_dir};
 
 /// The folders that have a state, the newest first.
 pub(super) fn candidates(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
     let old = data_dir.with_added_extension("old");
-    nested_in(&old, data_dir).into_iter().chain([old]).filter(|folder| folder.join(STATE_FILE).exists())
+    let folders = [Some(data_dir.to_owned()), nested_in(&old, data_dir), Some(old)];
+    folders.into_iter().flatten().filter(|folder| folder.join(STATE_FILE).exists())
 }
 
 /// The data folder that was moved into `old`, if there is one.
@@ -23,9 +24,25 @@ pub(super) fn nested_in(old: &Path, data_dir: &Path) -> Option<PathBuf> {
 pub(super) fn rotate(data_dir: &Path) -> io::Result<Option<PathBuf>> {
     let old = data_dir.with_added_extension("old");
     let Some(name) = data_dir.file_name().filter(|name| old.join(name).is_dir()) else { return Ok(None) };
-    let mut numbered = (1..=u16::MAX).map(|number| old.with_added_extension(number.to_string()));
-    let archive = numbered.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
-    fs::rename(&old, &archive)?;
+    let archive = archive(&old)?;
     fs::rename(archive.join(name), &old)?;
     Ok(Some(archive))
+}
+
+/// Makes the data folder `data.old`, and creates an empty one. Returns the new path.
+pub(super) fn move_away(data_dir: &Path) -> io::Result<PathBuf> {
+    let old = data_dir.with_added_extension("old");
+    let archived = old.exists().then(|| archive(&old)).transpose()?;
+    if let Err(error) = fs::rename(data_dir, &old) {
+        archived.map_or(Ok(()), |archived| fs::rename(archived, &old))?;
+        return Err(error);
+    }
+    create_private_dir(data_dir).map(|()| old)
+}
+
+/// Gives `data.old` the next free number.
+fn archive(old: &Path) -> io::Result<PathBuf> {
+    let mut numbered = (1..=u16::MAX).map(|number| old.with_added_extension(number.to_string()));
+    let archive = numbered.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+    fs::rename(old, &archive).map(|()| archive)
 }

@@ -6,18 +6,31 @@ use std::path::Path;
 use kernel::State;
 use kernel::supers::restore::plan::SurvivingFiles;
 use net::files::{LOG_FILE, STATE_FILE};
-use store::StoppedSuper;
+use store::{Backup, Exclusion, SpoolLocation, StoppedSuper};
 
 use super::{RestoreError, old_folders};
 
 /// The data folder from which decisions that followed the backup are applied again.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub enum Previous<'a> {
-    /// The config's folder with `.old` after its name. The restore continues if that cannot be used.
+    /// The config's folder, or that with `.old` after its name. The restore continues if neither can be used.
+    #[default]
     Beside,
     /// The restore fails if this folder cannot be used.
     Folder(&'a Path),
     None,
+}
+
+/// The stored state of a data folder, as a backup. The rest of its log follows with [`read_previous`].
+pub(super) fn own_backup(data_dir: &Path) -> Result<Backup, RestoreError> {
+    let file = data_dir.join(STATE_FILE);
+    let failed = |why: String| RestoreError::OwnState { file: file.clone(), why };
+    let mut own = StoppedSuper::read(&file).map_err(|error| failed(error.to_string()))?;
+    // An unreadable log is reported later, as a warning.
+    if own.apply_log(&data_dir.join(LOG_FILE)).is_ok() && matches!(own.exclusion, Some(Exclusion::WrongState { .. })) {
+        return Err(failed("it differs from that of the other supers".into()));
+    }
+    own.backup(&SpoolLocation::folder(data_dir)).map_err(|error| failed(error.to_string()))
 }
 
 /// `None` without a usable previous folder.

@@ -119,10 +119,10 @@ impl Supernode {
         }
     }
 
-    /// Records that a limit leaves a node without a place.
-    fn note_refused(&self, attach: &AttachRequest, limit: &str) {
+    fn note_refused(&self, attach: &AttachRequest, rejection: &HelloRejection) {
+        // A node that asks for a further stream has one.
         if attach.hello.intent != Intent::Additional {
-            self.group.read(|state| self.refused_members.insert(attach.node, limit, state));
+            self.group.read(|state| self.refused_members.insert(attach.node, &attach.hello.name, rejection, state));
         }
     }
 
@@ -148,7 +148,8 @@ impl Supernode {
                 "this super is full; sending followers to other supers"
             );
         }
-        self.note_refused(&attach, &format!("the super: {} followers", self.max_followers));
+        let what = format!("the super: {} followers", self.max_followers);
+        self.note_refused(&attach, &HelloRejection::Full { what, retry_ms: 0 });
         self.refuse(attach, refusal);
     }
 
@@ -220,9 +221,7 @@ impl Supernode {
         {
             walk.count_refusal();
         }
-        if let HelloRejection::Full { what, .. } = &refusal {
-            self.note_refused(&attach, what);
-        }
+        self.note_refused(&attach, &refusal);
         // The member's other super can judge it. An excuse here would hide its misses there.
         if attach.hello.intent != Intent::Additional {
             self.excuse_until_retry(attach.node, &refusal);

@@ -35,7 +35,7 @@ use super::availability::{WaitingHello, WaitingRound};
 use super::follower_links::FollowerLinks;
 use super::peers::Peers;
 use super::walks::OpenWalk;
-use crate::alerts::LinkWatch;
+use crate::alerts::{LinkWatch, LoadWatch};
 use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
@@ -78,9 +78,10 @@ pub struct SupernodeParts {
     pub checker: Checker,
     /// The connected followers, published for other tasks.
     pub streams: ConnectedFollowers,
-    /// The members that found no place, published for other tasks.
+    /// The nodes that this super refuses, published for other tasks.
     pub refused_members: RefusedMembers,
     pub link_watch: LinkWatch,
+    pub load_watch: LoadWatch,
     /// The ping order of the last settled round, published for other tasks.
     pub order: watch::Sender<PingOrder>,
     /// The early warnings, which followers receive with their status.
@@ -129,6 +130,7 @@ pub struct Supernode {
     pub(super) refused_when_full: u64,
     pub(super) refused_members: RefusedMembers,
     pub(super) link_watch: LinkWatch,
+    pub(super) load_watch: LoadWatch,
     /// The followers that may be displaced; `None` until a hello needs a place after the last settlement.
     pub(super) spare_streams: Option<Vec<NodeId>>,
     /// Number of handshakes that the listener had rejected for load by the time of the last partial report.
@@ -262,6 +264,7 @@ impl Supernode {
             refused_when_full: 0,
             refused_members: parts.refused_members,
             link_watch: parts.link_watch,
+            load_watch: parts.load_watch,
             spare_streams: None,
             mailbox: parts.mailbox,
             super_messages: parts.super_messages,

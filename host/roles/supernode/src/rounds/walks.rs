@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use kernel::round::OpenRound;
+use kernel::round::guard::is_lagging;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
 use kernel::{NodeId, RoundId, Rule, Term};
 
@@ -156,6 +157,8 @@ impl Supernode {
         partial.open_since_ms = self.open_since_ms;
         let lag_ms = i64::try_from(partial.lag_ms).unwrap_or(i64::MAX);
         self.metrics.loop_lag_ms.set(lag_ms);
+        let is_lagging = self.group.read(|state| is_lagging(partial.lag_ms, &state.meta.settings));
+        self.load_watch.note_round(is_lagging.then_some(partial.lag_ms));
         let missed = partial.pinged.count().saturating_sub(partial.answered.count());
         (0..missed).for_each(|_| self.metrics.count_ping(PingOutcome::Missed));
         (0..partial.void.count()).for_each(|_| self.metrics.count_ping(PingOutcome::Void));

@@ -9,7 +9,8 @@ use config::{Config, PeerAddress};
 use kernel::NodeId;
 use net::addresses::is_own_address;
 use net::dial::host_port;
-use net::joining::applicant::others_are_empty;
+use net::joining::applicant::{others_are_empty, token_file};
+use net::joining::token::read_token;
 use net::keys::NodeKey;
 
 use crate::group::Group;
@@ -39,7 +40,14 @@ impl SuperAddresses {
                  public address"
             );
         }
+        // After a restore, the token may lead to a super that the config does not name.
+        let token = read_token(&token_file(&config.data_dir));
+        let invited = token.into_iter().flat_map(|token| token.supers).filter(|address| address.key != Some(node));
         let is_first = config.supers.first() != others.first();
+        for address in invited {
+            others.retain(|named| host_port(named) != host_port(&address));
+            others.push(address);
+        }
         Self { address: own.unwrap_or_else(|| grpc.to_string()), others, is_first }
     }
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use api::text::capture_hint;
 use api::view::cause_names;
 use kernel::policies::decide::Slot;
-use kernel::round::cause;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, State};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::alerts::failed_checks_hint;
+use crate::alerts::suspect_hint;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 
@@ -40,7 +39,7 @@ pub(super) async fn publish_cluster_events(
                         round = round.0,
                         causes = causes_text,
                         "{rounds} suspect rounds in a row: {}",
-                        group.read(failed_checks_hint).unwrap_or(suspect_hint(causes))
+                        group.read(|state| suspect_hint(state, causes))
                     );
                 }
                 if group.read(|state| is_first_setup(&event, state)) {
@@ -144,21 +143,5 @@ fn count_cluster_event(event: &ClusterEvent, metrics: &SuperMetrics) {
         | ClusterEvent::Disconnect(_)
         | ClusterEvent::Ordered(_)
         | ClusterEvent::Sealed(_) => {}
-    }
-}
-
-/// A remedy for suspect rounds, by the cause of the last one.
-const fn suspect_hint(causes: u8) -> &'static str {
-    if causes & cause::CHECKS != 0 {
-        "most checks of one super fail. Check its clock and its firewall"
-    } else if causes & cause::MISSING != 0 {
-        "many nodes are missing. If they are really gone, run `pingward rounds accept`"
-    } else if causes & cause::LAG != 0 {
-        "this machine is too slow for its rounds. Give it more CPU time, or make rounds longer with `pingward cluster \
-         set round.interval_ms`"
-    } else if causes & cause::DISAGREEMENT != 0 {
-        "the supers reach different nodes. Check the network between the supers and the nodes"
-    } else {
-        "the leader changes in each round. `pingward cluster members` shows which supers answer"
     }
 }

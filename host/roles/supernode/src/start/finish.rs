@@ -44,6 +44,7 @@ impl Startup {
         self.part.policies.set_new_super(self.replica.joins);
         let has_state = group.read(State::is_created);
         let prepared = if has_state && group.exclusion().is_none() { self.prepare(&config).await } else { Ok(()) };
+        self.part.alerts.begin_watching();
         // A super that is excluded from its group serves only its own API, which shows the reason. This is checked
         // again, because the super may learn of its exclusion while it prepares its policies.
         if let Some(why) = group.exclusion() {

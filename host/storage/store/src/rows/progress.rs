@@ -108,9 +108,9 @@ impl fmt::Display for Exclusion {
             ),
             Self::Replaced { by, cluster } => write!(
                 f,
-                "the super {by} has restored a backup, and the cluster continues there as {cluster}. To rejoin, stop \
-                 this super, move its data_dir away, start it again, and run the commands that it logs. Keep the old \
-                 folder: if it has changes that the restore lacks, `pingward cluster restore --previous` recovers them"
+                "the super {by} has restored a backup, and the cluster continues there as {cluster}. If you expect that, \
+                 stop this super, run `pingward cluster rejoin`, and start it again; with the Debian package, the unit \
+                 pingward-rejoin@NAME does all three. If you do not, treat the key of that super as stolen"
             ),
             Self::WrongState { round } => write!(
                 f,

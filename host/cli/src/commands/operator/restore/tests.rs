@@ -6,7 +6,8 @@ use super::*;
 
 fn restore(file: &Path, config: &Path) -> Result<(), Failure> {
     let output = OutputOptions { output: Format::Json };
-    Restore { file: file.into(), config: config.into(), previous: None, no_previous: false, output }.run()
+    let (file, config) = (Some(file.into()), config.into());
+    Restore { file, replace: false, keep_supers: false, config, previous: None, no_previous: false, output }.run()
 }
 
 #[test]

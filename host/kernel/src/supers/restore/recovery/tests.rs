@@ -18,6 +18,10 @@ const OWNER: u8 = 50;
 impl World {
     /// Restores this world as a backup, and applies the decisions of `later` again.
     pub(crate) fn restore_backup(&mut self, genesis: u8, later: Option<&Self>) {
+        self.restore_with(genesis, later, false);
+    }
+
+    fn restore_with(&mut self, genesis: u8, later: Option<&Self>, keeps_supers: bool) {
         if let Some(later) = later {
             assert!(later.state.complements(&self.state));
             self.now_ms = later.now_ms;
@@ -35,7 +39,7 @@ impl World {
         let rows_of = |payout: &Payout| Ok(rows[&payout.number].to_vec());
         let mut state = self.state.clone();
         let apply = |state: &mut State, operation| self.recover(operation).map(|_| state.clone_from(&self.state));
-        state.recover_from(&backup, files, rows_of, apply).unwrap();
+        state.recover_from(&backup, files, keeps_supers, rows_of, apply).unwrap();
         self.check_consistency();
     }
 
@@ -250,4 +254,45 @@ fn a_key_replacement_can_be_repeated_after_the_new_key_has_joined() {
     assert_eq!((world.state.latest_key(&id(1)), merged.profile.number), (id(4), member.profile.number));
     assert_eq!(merged.hot.earned, member.hot.earned.plus(duplicate.hot.earned));
     assert_eq!(world.join_key(4), Ok(Reply::Joined { new: false }));
+}
+
+fn add_validator(world: &mut World, name: &str) {
+    let validator = Validator { node: node(name), name: name.into(), address: "v:1".into(), has_connected: true };
+    world.operate("", Operation::AddValidator(validator)).reply.unwrap();
+}
+
+#[test]
+fn the_validators_of_the_surviving_files_return_as_one_set() {
+    let mut backup = World::create(crate::Settings::default(), &[]);
+    ["kept", "stolen"].into_iter().for_each(|name| add_validator(&mut backup, name));
+    let mut later = backup.clone();
+    add_validator(&mut later, "newer");
+    later.operate("", Operation::RemoveValidator(node("stolen"))).reply.unwrap();
+    let mut without_files = backup.clone();
+    without_files.restore_backup(8, None);
+    assert_eq!(without_files.state.validators.set, [], "the backup cannot know of a later removal");
+
+    backup.restore_backup(9, Some(&later));
+    let validators = &backup.state.validators;
+    assert_eq!((validators.keys(), validators.sets.len()), ([node("kept"), node("newer")].into(), 1));
+    assert!(backup.findings(true).contains(&(Subject::Validators, 2)));
+    assert!(backup.findings(false).iter().all(|(subject, _)| *subject != Subject::Validators));
+}
+
+#[test]
+fn only_a_super_that_the_operator_keeps_may_rejoin_without_a_token() {
+    use crate::supers::permits::{Applicant, TrustedRole, return_secret};
+    for keeps_supers in [false, true] {
+        let mut world = World::create(crate::Settings::default(), &[]);
+        let (later, old) = (world.clone(), world.state.meta.seats[0].holder.node);
+        world.restore_with(9, Some(&later), keeps_supers);
+        let digest = Digest::of(&return_secret(&world.state.meta.cluster, old));
+        let may_join = |node, after_days: u64| {
+            let applicant = Applicant { node, role: TrustedRole::Super, name: String::new(), address: "a:1".into() };
+            world.state.check_permit(digest, &applicant, world.state.meta.stamp_ms + after_days * 86_400_000).is_ok()
+        };
+        assert_eq!([may_join(old, 0), may_join(old, 7), may_join(node("thief"), 0)], [keeps_supers, false, false]);
+        let listed = world.state.restore_differences().filter(|it| it.subject == Subject::Supers);
+        assert_eq!(listed.map(|it| it.is_applied).collect::<Vec<_>>(), [keeps_supers]);
+    }
 }

@@ -6,7 +6,7 @@ use config::{Config, Role, Storage};
 use kernel::base::envelope::CLAIM_TYPE;
 use serde_json::json;
 use supernode::group::Disks;
-use supernode::restore::{Previous, open_backup, restore};
+use supernode::restore::{RestoreOptions, open_backup, restore};
 use tower::ServiceExt as _;
 
 use super::rig::{Rig, TOKEN, key};
@@ -67,21 +67,21 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     wrong[middle] ^= 1;
     for wrong in [wrong.as_slice(), &bytes[..bytes.len() - 1]] {
         std::fs::write(dir.path().join("wrong"), wrong).unwrap();
-        let failure = restore(&config, &dir.path().join("wrong"), Previous::Beside, 1).unwrap_err();
+        let failure = restore(&config, from(&dir.path().join("wrong")), 1).unwrap_err();
         assert!(failure.to_string().starts_with("this is not a complete backup"), "{failure}");
     }
     let other = Config { cluster_id: "field".into(), ..config.clone() };
-    assert!(restore(&other, &file, Previous::Beside, 1).unwrap_err().hint().unwrap().contains("\"lab\""));
+    assert!(restore(&other, from(&file), 1).unwrap_err().hint().unwrap().contains("\"lab\""));
     assert!(!config.data_dir.join("super.redb").exists());
 
-    let restored = restore(&config, &file, Previous::Beside, 1).unwrap();
+    let restored = restore(&config, from(&file), 1).unwrap();
     assert_eq!(
         (restored.from.to_string(), restored.round, restored.node),
         (name.clone(), old.group.read(|state| state.meta.settled), key(200).id())
     );
     assert_ne!(restored.cluster.genesis, restored.from.genesis);
     let state = std::fs::read(config.data_dir.join("super.redb")).unwrap();
-    let failure = restore(&config, &file, Previous::Beside, 1).unwrap_err();
+    let failure = restore(&config, from(&file), 1).unwrap_err();
     assert!(failure.to_string().contains("already contains a cluster"), "{failure}");
     assert_eq!(std::fs::read(config.data_dir.join("super.redb")).unwrap(), state, "the data is unchanged");
 
@@ -153,7 +153,7 @@ async fn a_backup_has_an_age_from_its_report_until_a_restore() {
     let (file, config) = (dir.path().join("lab.backup"), config(dir.path()));
     std::fs::write(&file, backup(&rig).await).unwrap();
     key(200).save(&config.key_file).unwrap();
-    restore(&config, &file, Previous::Beside, 1).unwrap();
+    restore(&config, from(&file), 1).unwrap();
     let restored = Rig::on(&Disks::folder(&config.data_dir), false).await;
     assert_eq!(restored.get("/v1/status").await.json()["backup"], json!({ "age_ms": null }));
 }
@@ -183,4 +183,8 @@ async fn only_one_backup_runs_at_a_time() {
         }
         tokio::task::yield_now().await;
     }
+}
+
+fn from(backup: &Path) -> RestoreOptions<'_> {
+    RestoreOptions { backup: Some(backup), ..RestoreOptions::default() }
 }

@@ -73,6 +73,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         streams,
         refused_members: RefusedMembers::default(),
         link_watch: LinkWatch::default(),
+        load_watch: LoadWatch::default(),
         events: Events::new(1),
         order: watch::channel(PingOrder::default()).0,
         gate: Gate::new(Limits::GRPC, Counter::default()),

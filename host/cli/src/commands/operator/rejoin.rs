@@ -1,0 +1,39 @@
+//! `pingward cluster rejoin`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use commands::failure::Failure;
+use commands::options::output::OutputOptions;
+use commands::setup::start_command;
+use commands::text::note;
+use serde_json::json;
+use supernode::restore::{Rejoined, rejoin};
+
+/// Let a stopped super join the cluster that another super has restored
+///
+/// The restore must have had --keep-supers. The data folder moves to data.old. At its next start, this super gets the
+/// restored state, and becomes a voter again.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  pingward cluster rejoin --config super-2/node.toml")]
+pub struct Rejoin {
+    /// The config of this super
+    #[arg(long, value_name = "FILE", default_value = "node.toml")]
+    config: PathBuf,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
+impl Rejoin {
+    pub async fn run(self) -> Result<(), Failure> {
+        let config = config::load(&self.config, &config::environment())?;
+        let rejoined = Box::pin(rejoin(&config)).await;
+        let Rejoined { cluster, replaced } = rejoined.map_err(|error| Failure::new(error.to_string(), error.hint()))?;
+        let replaced = replaced.map(|folder| folder.display().to_string());
+        replaced.iter().for_each(|folder| note(&format!("moved the data folder to {folder}")));
+        self.output.print(&json!({ "cluster": cluster.to_string(), "old_data_dir": replaced }), |_| {
+            format!("this super joins {cluster} at its next start: {}\n", start_command(&self.config))
+        })
+    }
+}

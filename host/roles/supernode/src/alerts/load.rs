@@ -1,0 +1,60 @@
+//! The alert about a super that is too slow for its rounds. It follows from this super's walks, because the settled rounds
+//! show only when half of the supers are.
+
+use std::sync::Arc;
+
+use api::view::{Alert, AlertCode};
+use parking_lot::Mutex;
+
+/// The advice for a super that lags. Longer rounds spread the pings, and may wait longer for each.
+const OVERLOAD_HINT: &str = "give its machine more processor time, or make the rounds longer with \
+                                        `pingward cluster set round.interval_ms DURATION`";
+/// Rounds in a row with lag that begin the alert, and rounds without any that end it.
+const ROUNDS: u32 = 3;
+
+/// Clones share the measurements.
+#[derive(Clone, Debug, Default)]
+pub struct LoadWatch(Arc<Mutex<Load>>);
+
+#[derive(Debug, Default)]
+struct Load {
+    is_overloaded: bool,
+    /// Rounds in a row that contradict `is_overloaded`.
+    contrary_rounds: u32,
+    /// The delay in the latest round with lag, ms.
+    lag_ms: u64,
+}
+
+impl LoadWatch {
+    /// `lag_ms` is `None` if this super was on time.
+    pub(crate) fn note_round(&self, lag_ms: Option<u64>) {
+        let mut load = self.0.lock();
+        load.lag_ms = lag_ms.unwrap_or(load.lag_ms);
+        load.contrary_rounds = if lag_ms.is_some() == load.is_overloaded { 0 } else { load.contrary_rounds + 1 };
+        if load.contrary_rounds >= ROUNDS {
+            (load.is_overloaded, load.contrary_rounds) = (!load.is_overloaded, 0);
+        }
+    }
+
+    pub(super) fn alert(&self) -> Option<Alert> {
+        let load = self.0.lock();
+        let summary =
+            format!("this super is overloaded: its pings are {} ms late, so it cannot judge nodes", load.lag_ms);
+        load.is_overloaded.then(|| AlertCode::SuperOverloaded.alert(summary, OVERLOAD_HINT))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn single_rounds_neither_begin_nor_end_the_alert() {
+        let watch = LoadWatch::default();
+        let alert_after = |round: char| {
+            watch.note_round((round == 'L').then_some(900));
+            if watch.alert().is_some() { 'A' } else { '.' }
+        };
+        assert_eq!("LL.LLL..L...L".chars().map(alert_after).collect::<String>(), ".....AAAAAA..");
+    }
+}
