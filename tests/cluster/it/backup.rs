@@ -1,8 +1,8 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
 use cluster::kit::{
-    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, start_super, until, wait_for_round,
-    wait_until_paid_again,
+    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, seal_record, start_super, until,
+    wait_for_round, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -96,17 +96,6 @@ fn another_super_restores_a_backup() {
     let (code, text) = run_err(&new.folder, &["audit", "flipped.backup"]);
     assert!(code == 1 && text.contains("digest mismatch"), "{code}: {text}");
     drop(super_2);
-}
-
-/// Submits a record to a node and waits until a quorum has signed it. Returns its digest.
-pub fn seal_record(site: &Site, text: &str) -> String {
-    std::fs::write(site.folder.join("note.txt"), text).unwrap();
-    until("a sealed record", || {
-        let arguments = ["record", "submit", "note.txt", "--config", "node.toml", "--output", "json"];
-        let output = run(&site.folder, &arguments);
-        let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
-        (answer["state"] == "signed").then(|| answer["digest"].as_str().unwrap().to_owned())
-    })
 }
 
 fn assert_paid_without_strikes(site: &Site, name: &str) {

@@ -4,9 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use cluster::kit::{Site, run_err, start_super, try_get, until, wait_for_round};
-
-use crate::backup::seal_record;
+use cluster::kit::{Site, run_err, seal_record, start_super, try_get, until, wait_for_round};
 
 /// Flips a bit in every page of a file but the first. A second call undoes it.
 fn flip_every_page(path: &Path) {

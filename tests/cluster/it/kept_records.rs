@@ -3,13 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-use cluster::kit::{Process, Site, get, request, run, run_err, start_super, try_get, until};
+use cluster::kit::{Process, Site, get, request, run, run_err, seal_record, start_super, try_get, until};
 use kernel::Digest;
 use kernel::base::format::format_utc;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
-
-use crate::backup::seal_record;
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

@@ -51,7 +51,6 @@ mod rules;
 mod service_tls;
 mod settings;
 mod spot_checks;
-mod stuck_records;
 mod submissions;
 mod swaps;
 mod written_urls;

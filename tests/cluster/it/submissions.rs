@@ -7,10 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster::kit::{Process, Site, get, request, run, run_err, run_ok, start_super, until};
+use cluster::kit::{Process, Site, get, request, run, run_err, run_ok, seal_record, start_super, until};
 use serde_json::Value;
-
-use crate::backup::seal_record;
 
 /// Starts a super and a validator that has sealed one record. The validator's folder has `note.txt` and `author.key`.
 fn start(folder: &Path, super_config: &str, validator_config: &str) -> (Site, [Process; 2]) {

@@ -168,9 +168,7 @@ impl Lab {
         let backup = format!("{}.backup", self.pick(self.backups));
         let (first, others) = self.supers.split_first().unwrap();
         if keeps_files {
-            let moved = std::process::Command::new("mv").args(["data", "data.old"]).current_dir(&first.folder).status();
-            assert!(moved.unwrap().success());
-            first.run_ok(&["cluster", "restore", &backup]);
+            first.run_ok(&["cluster", "restore", &backup, "--replace"]);
         } else {
             fs::remove_dir_all(first.folder.join("data")).unwrap();
             first.run_ok(&["cluster", "restore", &backup, "--no-previous"]);
@@ -181,7 +179,7 @@ impl Lab {
             // With `cluster.auto_join`, an empty super adds itself.
             self.running.push(Process::start(&other.name, &other.folder, &["run"]));
         }
-        self.validators.iter().for_each(|(site, _)| self.add_to_set(site));
+        self.validators.iter().filter(|_| !keeps_files).for_each(|(site, _)| self.add_to_set(site));
         self.operate("cluster confirm-restore --yes");
     }
 }

@@ -191,7 +191,7 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             (policies["slots"]["ban"]["active"]["config"]["ban"] == 40).then_some(())
         });
     }
-    if line.starts_with("mv super-1/data") {
+    if line.starts_with("pingward cluster restore") {
         let pid = shell.send_signal("super-1", Signal::TERM);
         until("the super to stop", || (shell.run_line(&format!("kill -0 {pid}")).0 != 0).then_some(()));
     }

@@ -122,13 +122,15 @@ pub enum Scenario {
     Invitations,
     /// Validators lose their disks while records wait. This cluster has no members and no rounds.
     Validators,
+    /// The real Raft with its default timing over long round trips, with failovers and a restore. It has no rounds either.
+    Continents,
     /// A short run with a fixed order of faults.
     Scripted(Script),
 }
 
 impl Scenario {
     /// The options of the command line that select a scenario.
-    pub const FLAGS: [(&str, Self); 24] = [
+    pub const FLAGS: [(&str, Self); 25] = [
         ("--paths", Self::Paths),
         ("--short-paths", Self::ShortRounds),
         ("--real", Self::Real),
@@ -138,6 +140,7 @@ impl Scenario {
         ("--keys", Self::Keys),
         ("--invitations", Self::Invitations),
         ("--validators", Self::Validators),
+        ("--continents", Self::Continents),
         ("--blind-supers", Self::Scripted(Script::BlindSupers)),
         ("--two-families", Self::Scripted(Script::TwoFamilies)),
         ("--stopping-origin", Self::Scripted(Script::StoppingOrigin)),
@@ -223,5 +226,9 @@ pub fn run_seed(seed: u64, options: Options) -> RunResult {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let _seeded = ::raft::seed(kernel::base::random::mix(seed ^ 0x6472_6177));
-    runtime.expect("a runtime").block_on(async { World::new(seed, options).run().await })
+    let runtime = runtime.expect("a runtime");
+    if options.scenario == Scenario::Continents {
+        return runtime.block_on(real::continents::run(seed));
+    }
+    runtime.block_on(async { World::new(seed, options).run().await })
 }

@@ -16,7 +16,8 @@
 //! `--members` and `--supers` set the size of a script's cluster. `--listed` adds listed members to a script or to
 //! `--services`. `--payouts` adds payouts to the rounds, and `--without` takes one excuse out of the rules, such as
 //! `--without patience`. `--long-rounds` runs a script with rounds of 15 minutes.
-//! `--validators` lets validators lose their disks while records wait.
+//! `--validators` lets validators lose their disks while records wait. `--continents` runs the real Raft over long round
+//! trips, with failovers and a restore.
 //!
 //! If a seed fails, the program prints the command that repeats the seed, and exits with 1.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -98,8 +99,10 @@ fn main() -> ExitCode {
         eprintln!("`--listed` needs checks of services; add `--services` or a script, such as `--lone-fault`");
         return ExitCode::from(2);
     }
-    if options.scenario == Scenario::Validators && (options.closes_payouts || options.without.is_some()) {
-        eprintln!("`--validators` simulates no rounds; leave out `--payouts` and `--without`");
+    if matches!(options.scenario, Scenario::Validators | Scenario::Continents)
+        && (options.closes_payouts || options.without.is_some())
+    {
+        eprintln!("this scenario simulates no rounds; leave out `--payouts` and `--without`");
         return ExitCode::from(2);
     }
     match seed {
@@ -237,6 +240,7 @@ fn print_false_suspensions(total: &Total, options: Options) {
         | Scenario::Keys
         | Scenario::Invitations
         | Scenario::Validators
+        | Scenario::Continents
         | Scenario::Scripted(_) => return,
     };
     let hours = hours_of(count("member rounds"), seconds);

@@ -80,3 +80,12 @@ fn rare_cases_of_the_scripts_keep_all_invariants() {
         assert_eq!(run_seed(seed, options).violation, None, "{script:?}");
     }
 }
+
+#[test]
+fn distant_supers_replace_their_leader_in_time_and_old_ones_cannot_harm_a_restore() {
+    for seed in 0..6 {
+        let run = run_seed(seed, Options { scenario: Scenario::Continents, ..Options::default() });
+        assert_eq!(run.violation, None, "sim --continents --seed {seed}");
+        assert_eq!((run.counts["failovers"], run.counts["restores"]), (5, 1));
+    }
+}

@@ -84,7 +84,7 @@ impl Plan {
                 kinds.retain(|kind| matches!(kind, FaultKind::Death | FaultKind::Path | FaultKind::Restart));
                 default_length_us = 200 * S;
             }
-            Scenario::Validators => unreachable!("the module `records` runs this scenario"),
+            Scenario::Validators | Scenario::Continents => unreachable!("these scenarios have modules of their own"),
             Scenario::Long => {
                 kinds = vec![FaultKind::Kill, FaultKind::Power, FaultKind::Group, FaultKind::Swap, FaultKind::Death];
                 (supers, followers, interval_us, gap_us) = (3, 5, S, 100 * S);
@@ -116,6 +116,7 @@ impl Plan {
                 | Scenario::Services
                 | Scenario::Keys
                 | Scenario::Validators
+                | Scenario::Continents
                 | Scenario::Invitations => random.one_of(&[1, 2, 2]),
             },
             ..Settings::for_interval(interval_us / MS)

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Duration;
 
 use kernel::{ClusterId, Command, CreateCluster, LogIndex, NodeId, RowWrite, State, Super as Holder, testing};
-use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, Timing, WallClock, Watcher};
+use raft::{BlockingMode, Group, GroupOptions, LogRetention, Roster, WallClock, Watcher};
 use store::lossy::{Failure, LossyDisk, Power};
 use store::{
     Disk, Identity, LastApplied, LogChange, LogFile, LogPosition, Membership, Replica as Member, SpoolLocation, Store,
@@ -21,8 +20,6 @@ use crate::supers::START_MS;
 use crate::world::World;
 use crate::{MS, Micros, PlantedBug};
 
-/// Heartbeat interval of a leader.
-const HEARTBEAT: Duration = Duration::from_millis(300);
 /// A short log retention, so that a replica that was down needs a snapshot.
 const LOG_RETENTION: LogRetention =
     LogRetention { snapshot_entries: 100, kept_entries: 20, purged_entries: 10, max_bytes: 64 << 20 };
@@ -116,6 +113,12 @@ impl RealRaft {
         self.machines.push(Machine { key, power, log, state, clock, ever_applied: 0, applied: 0 });
     }
 
+    /// Gives a stopped machine empty disks.
+    pub(super) fn replace_disks(&mut self, id: Id) {
+        self.new_machine(self.machine(id).key);
+        self.machines.swap_remove(usize::from(id));
+    }
+
     pub(crate) fn set_clock(&self, id: Id, offset_ms: i64) {
         self.machine(id).clock.offset_ms.store(offset_ms, Ordering::Relaxed);
     }
@@ -185,7 +188,7 @@ impl RealRaft {
             spool_location: SpoolLocation::memory(),
             connector: self.network.connector(id, machine.key),
             roster: Arc::new(AdmitAll),
-            timing: Timing::from_heartbeat(HEARTBEAT),
+            timing: self.timing,
             log_retention: LOG_RETENTION,
             blocking: BlockingMode::Inline,
             watcher: Arc::new(AppliedWatcher { id, run_number, notify_tx: self.notify_tx.clone() }),

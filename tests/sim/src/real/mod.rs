@@ -10,12 +10,15 @@
 //! paused super keeps running, but is disconnected from its peers.
 
 mod connection;
+pub(crate) mod continents;
 mod damage;
 mod group;
 mod machine;
 mod network;
 mod notifications;
 mod replica;
+
+use std::time::Duration;
 
 pub(crate) use group::MembershipChange;
 use machine::Machine;
@@ -28,6 +31,9 @@ use tokio::time::Instant;
 
 use crate::raft::Id;
 
+/// Heartbeats are most events of a run, so whole clusters have fewer than by default.
+const HEARTBEAT: Duration = Duration::from_millis(300);
+
 /// The additional state of a simulation with the real Raft.
 #[derive(Debug)]
 pub(crate) struct RealRaft {
@@ -36,6 +42,7 @@ pub(crate) struct RealRaft {
     notify_tx: mpsc::UnboundedSender<Notification>,
     notify_rx: Option<mpsc::UnboundedReceiver<Notification>>,
     network: RealNetwork,
+    timing: raft::Timing,
     /// Machines by number of the super.
     machines: Vec<Machine>,
     wanted: Option<MembershipChange>,
@@ -54,6 +61,7 @@ impl RealRaft {
             notify_tx,
             notify_rx: Some(notify_rx),
             network: RealNetwork::new(seed),
+            timing: raft::Timing::from_heartbeat(HEARTBEAT),
             machines: Vec::new(),
             wanted: None,
             changing: false,

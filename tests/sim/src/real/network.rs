@@ -48,6 +48,8 @@ struct Shared {
 pub(super) struct Inner {
     random: Random,
     quality: NetworkQuality,
+    /// The least delay between two supers.
+    distance_us: Micros,
     /// Number of current faults that cut a connection, by sender and receiver.
     cuts: BTreeMap<(Id, Id), u32>,
     /// Servers by address.
@@ -82,7 +84,7 @@ impl Inner {
     /// A random delay for a piece.
     pub(super) fn delay(&mut self) -> Duration {
         let quality = self.quality;
-        let mut delay_us = 200 + self.random.below(2 * MS) + self.random.below(quality.delay_us);
+        let mut delay_us = self.distance_us + 200 + self.random.below(2 * MS) + self.random.below(quality.delay_us);
         let mut retry_us = RETRANSMISSION_US;
         while retry_us < 8 * RETRANSMISSION_US && self.random.chance_bp(quality.lost_bp) {
             delay_us += retry_us;
@@ -103,6 +105,7 @@ impl RealNetwork {
         let inner = Inner {
             random: Random::new(mix(seed ^ 0x7769_7265)),
             quality: NetworkQuality::default(),
+            distance_us: 0,
             cuts: BTreeMap::new(),
             servers: BTreeMap::new(),
             silent: BTreeSet::new(),
@@ -126,6 +129,11 @@ impl RealNetwork {
 
     pub(crate) fn set_quality(&self, quality: NetworkQuality) {
         self.inner().quality = quality;
+    }
+
+    /// Adds this delay to everything that is sent.
+    pub(crate) fn set_distance(&self, one_way_us: Micros) {
+        self.inner().distance_us = one_way_us;
     }
 
     /// Cuts the connections between pairs of supers, or ends this cut if `cut` is false.
@@ -176,7 +184,9 @@ impl RealNetwork {
     async fn connect(self, from: Id, key: NodeId, to: Replica) -> io::Result<Box<dyn Io>> {
         let request = self.inner().delay();
         let response = self.inner().delay();
-        sleep(request + response).await;
+        // The handshake of TLS takes a second round trip.
+        let handshake = Duration::from_micros(2 * self.inner().distance_us);
+        sleep(request + response + handshake).await;
         loop {
             let healed = self.shared.healed.notified();
             {

@@ -24,6 +24,10 @@ impl Replica {
         Self { key, store, group: None }
     }
 
+    pub(super) fn store(&self) -> &Store {
+        &self.store
+    }
+
     pub(super) fn opened(&mut self, group: Group) {
         self.group = Some(group);
     }

@@ -1,0 +1,171 @@
+//! The hints about supers that are lost, slow or out of time, and about the nodes that they refuse or miss.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use api::text::format_utc;
+use api::view::AlertCode;
+use cluster::kit::{
+    Process, Site, get, program, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
+    wait_until_paid_again,
+};
+use cluster::supers::FAKETIME;
+use net::cluster_time::system_time_ms;
+use rustix::process::Signal;
+
+use super::relay::Relay;
+use super::{command, operate, wait_for, wait_for_end, wait_for_voters};
+
+#[test]
+pub fn a_lost_super_is_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([site, ..], mut running) = start_group(folder.path(), "");
+    running.pop().unwrap().kill();
+    let alert = until("the alert about super-3", || {
+        Some(wait_for(&site, AlertCode::SuperSilent)).filter(|alert| alert.summary.contains("super-3"))
+    });
+    assert!(operate(&site, &command(&alert, "cluster members", &[])).contains("super-3"));
+    operate(&site, &command(&alert, "cluster remove", &[]));
+    wait_for_end(&site, AlertCode::SuperSilent);
+}
+
+#[test]
+pub fn a_super_behind_a_slow_link_catches_up() {
+    let folder = tempfile::tempdir().unwrap();
+    let ([site, ..], _running) = start_group(folder.path(), "");
+    let slow = Site::new(folder.path(), "slow");
+    let (link, token) = (Relay::to(&slow.grpc), site.run_ok(&["token", "create", "super"]));
+    let (rest, grpc) = (slow.api.trim_start_matches("http://"), &slow.grpc);
+    let join = ["join", token.trim(), "--dir", "slow", "--rest", rest, "--grpc", grpc, "--advertise", &link.address];
+    let _slow = Process::start("slow", folder.path(), &join);
+    wait_for_voters(&site, 4);
+
+    // Heartbeats have their own connection, and need less than this.
+    link.limit(6_000);
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let is_behind = AtomicBool::new(false);
+    let (behind, late) = std::thread::scope(|scope| {
+        let _end = SetOnDrop(&is_behind);
+        for client in 0..8 {
+            let (api, is_behind, token) = (&site.api, &is_behind, format!("Bearer {}", token.trim()));
+            scope.spawn(move || {
+                let headers = [("authorization", token.as_str()), ("content-type", "application/json")];
+                for number in (0..).take_while(|_| !is_behind.load(Ordering::Relaxed)) {
+                    let body = format!(r#"{{"title":"{client} {number}","text":"{}"}}"#, "load ".repeat(30));
+                    let _may_fail = cluster::kit::request(api, "PUT", "/v1/page", &headers, body.as_bytes());
+                }
+            });
+        }
+        (wait_for(&site, AlertCode::SuperBehind), wait_for(&slow, AlertCode::NoRounds))
+    });
+    assert!(operate(&site, &command(&behind, "cluster members", &[])).contains("slow"));
+    assert!(operate(&slow, &command(&late, "cluster members", &[])).contains("leader"));
+    link.limit(u32::MAX);
+    wait_for_end(&site, AlertCode::SuperBehind);
+    wait_for_end(&slow, AlertCode::NoRounds);
+}
+
+/// Ends the threads of a scope also if the test fails.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+pub fn an_overloaded_super_gets_longer_rounds() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let running = site.start();
+    let _followers = start_followers(&site, folder.path(), 3);
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _end = SetOnDrop(&is_done);
+        // The super gets a fifth of the time, as under a tight quota.
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                for (signal, ms) in [(Signal::STOP, 160), (Signal::CONT, 40)] {
+                    running.signal(signal);
+                    std::thread::sleep(Duration::from_millis(ms));
+                }
+            }
+        });
+        let alert = wait_for(&site, AlertCode::SuperOverloaded);
+        assert!(wait_for(&site, AlertCode::RoundsSuspect).hint.contains("overloaded"));
+        operate(&site, &command(&alert, "cluster set", &["6s"]));
+        wait_for_end(&site, AlertCode::SuperOverloaded);
+    });
+}
+
+#[test]
+pub fn a_jump_of_the_time_is_confirmed_or_taken_back() {
+    if !Path::new(FAKETIME).exists() {
+        return test_support::skip("the hints about time need the package faketime");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    wait_for_rounds(&site.api, 3);
+    running.stop();
+    let mut ahead = Command::new(program());
+    ahead.arg("run").env("LD_PRELOAD", FAKETIME).env("FAKETIME", "+48h").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    let running = Process::spawn("ahead", &site.folder, &mut ahead, Stdio::piped());
+    operate(&site, &command(&wait_for(&site, AlertCode::TimeJumped), "cluster time confirm", &[]));
+    wait_for_end(&site, AlertCode::TimeJumped);
+
+    running.stop();
+    let _running = site.start();
+    let alert = until("the advice to rewind", || {
+        Some(wait_for(&site, AlertCode::ClockOff)).filter(|it| it.hint.contains("rewind"))
+    });
+    let now = format_utc(system_time_ms()).replace(' ', "T");
+    operate(&site, &command(&alert, "cluster time rewind", &[&now]));
+    wait_for_end(&site, AlertCode::ClockOff);
+}
+
+#[test]
+pub fn nodes_that_fall_silent_together_are_accepted_as_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let followers = start_followers(&site, folder.path(), 5);
+    wait_for_rounds(&site.api, 3);
+    followers.iter().for_each(|(_, process)| process.signal(Signal::STOP));
+    let codes = [AlertCode::LinkDoubted, AlertCode::RoundsSuspect];
+    for alert in
+        codes.map(|code| until("the advice", || Some(wait_for(&site, code)).filter(|it| it.hint.contains("accept"))))
+    {
+        operate(&site, &command(&alert, "rounds accept", &[]));
+    }
+    codes.into_iter().for_each(|code| wait_for_end(&site, code));
+}
+
+#[test]
+pub fn a_member_behind_a_router_that_changes_ports_is_admitted() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) =
+        start_super(folder.path(), "[policy.ban]\nconfig = { warn = 2, suspend = 5000, ban = 5001 }\n");
+    let mut followers = start_followers(&site, folder.path(), 3);
+    let (home, process) = followers.pop().unwrap();
+    process.kill();
+    let router = Site { grpc: Relay::to(&site.grpc).address, ..site.clone() };
+    // The follower would otherwise remember the direct way.
+    std::fs::remove_dir_all(home.folder.join("data")).unwrap();
+    home.edit_config(&site.grpc, &router.grpc);
+    let _refused = [home.start(), Site::of_follower(folder.path(), "stranger", &router).start()];
+
+    let alert = wait_for(&site, AlertCode::MembersRefused);
+    running.wait_for_line("the stranger", |line| line.contains("refusing a node") && line.contains("stranger"));
+    let status = site.run_ok(&["status"]);
+    assert_eq!(status.matches("): a router changes its source port").count(), 2, "{status}");
+    let explanation = site.run_ok(&["explain", &home.name]).replace('\n', " ");
+    assert!(explanation.contains("the supers refuse it") && !explanation.contains("Start the node"), "{explanation}");
+    assert_eq!(get(&site.api, "/v1/status")["refusals"]["nodes"][0]["refusal"]["code"], "port_mismatch");
+
+    operate(&site, &command(&alert, "cluster set", &[]));
+    wait_for_end(&site, AlertCode::MembersRefused);
+    wait_until_paid_again(&site.api, &home.name);
+    until("no refusals", || try_get(&site.api, "/v1/status")?["refusals"].is_null().then_some(()));
+}
