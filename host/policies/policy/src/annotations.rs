@@ -1,16 +1,10 @@
 //! The annotations of a component, such as its version. By the conventions of the WebAssembly tools, each is a custom
 //! section of the outermost component that contains only text.
 
-use wasm_encoder::{ComponentSection as _, CustomSection};
 use wasmparser::{ComponentName, CustomSectionReader, KnownCustom, Parser, Payload};
 
-/// Adds an annotation. It hides an earlier one with the same name.
-pub(crate) fn append(component: &mut Vec<u8>, name: &str, text: &str) {
-    CustomSection { name: name.into(), data: text.as_bytes().into() }.append_to_component(component);
-}
-
 /// The last annotation with this name; `None` if there is none, or if it is not UTF-8.
-pub(crate) fn read<'a>(component: &'a [u8], name: &str) -> Option<&'a str> {
+pub fn annotation<'a>(component: &'a [u8], name: &str) -> Option<&'a str> {
     str::from_utf8(last_section(component, name)?.data()).ok()
 }
 
@@ -42,12 +36,11 @@ mod tests {
 
     #[test]
     fn only_the_last_annotation_of_the_outermost_component_counts() {
-        let nested = r#"(component $outer (core module $inner (@custom "version" "9") (@custom "authors" "inner")))"#;
-        let mut component = wat::parse_str(nested).unwrap();
-        append(&mut component, "version", "1");
-        append(&mut component, "version", "2 ü");
-        assert_eq!((read(&component, "version"), read(&component, "authors")), (Some("2 ü"), None));
+        let nested = r#"(component $outer (@custom "version" "1")
+            (core module $inner (@custom "version" "9") (@custom "authors" "inner")) (@custom "version" "2 ü"))"#;
+        let component = wat::parse_str(nested).unwrap();
+        assert_eq!((annotation(&component, "version"), annotation(&component, "authors")), (Some("2 ü"), None));
         assert_eq!(name(&component), Some("outer"));
-        assert_eq!(read(b"no component", "version"), None);
+        assert_eq!(annotation(b"no component", "version"), None);
     }
 }

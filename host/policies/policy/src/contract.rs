@@ -4,14 +4,14 @@
 use kernel::policies::decide::Slot;
 
 /// Path of the package of checks, relative to the folder that contains `policy.wit`.
-pub(crate) const CHECK_WIT: &str = "check/check.wit";
+pub const CHECK_WIT: &str = "check/check.wit";
 /// The same for the package with facts about authors.
-pub(crate) const AUTHORS_WIT: &str = "authors/authors.wit";
+pub const AUTHORS_WIT: &str = "authors/authors.wit";
 /// The interface that a signing policy exports in place of its slot's, to get facts about authors.
-pub(crate) const AUTHORS_INTERFACE: &str = "pingward:authors/signing";
+pub const AUTHORS_INTERFACE: &str = "pingward:authors/signing";
 
 /// The interface that a policy for the slot exports, without a version.
-pub(crate) const fn interface(slot: Slot) -> &'static str {
+pub const fn interface(slot: Slot) -> &'static str {
     match slot {
         Slot::Reward => "pingward:policy/reward",
         Slot::Ban => "pingward:policy/ban",
@@ -28,12 +28,12 @@ pub(crate) fn slot_of(name: &str) -> Option<Slot> {
     Slot::ALL.into_iter().find(|slot| interface(*slot) == name)
 }
 
-pub(crate) fn world(slot: Slot, reads_authors: bool) -> String {
+pub fn world(slot: Slot, reads_authors: bool) -> String {
     if reads_authors { "author-policy".into() } else { format!("{slot}-policy") }
 }
 
 /// The file that defines the slot's world, for messages.
-pub(crate) const fn file(slot: Slot) -> &'static str {
+pub const fn file(slot: Slot) -> &'static str {
     match slot {
         Slot::Reward | Slot::Ban | Slot::Signing => "wit/policy.wit",
         Slot::Check => "wit/check/check.wit",

@@ -85,7 +85,7 @@ pub fn inspect(engine: &Engine, bytes: &[u8], config: &str, limits: &LimitSettin
         },
     };
     let text = |text: &str| plain::shortened(text, SHOWN_BYTES);
-    let annotation = |name| annotations::read(bytes, name).map(text);
+    let annotation = |name| annotations::annotation(bytes, name).map(text);
     let component_type = component.component_type();
     let exports = component_type.exports(engine.wasmtime()).take(MAX_NAMES);
     Ok(Inspection {

@@ -4,17 +4,17 @@ use kernel::checks::exchange::{Reply, Request, Seed, Transport};
 use kernel::policies::decide::Policy;
 
 /// The time of sample calls: 2026-01-01, in ms since 1970.
-pub(crate) const NOW_MS: u64 = 1_767_225_600_000;
+pub const NOW_MS: u64 = 1_767_225_600_000;
 /// Time from a sample request to its reply, µs.
-pub(crate) const ROUND_TRIP_US: u64 = 1_000;
+pub const ROUND_TRIP_US: u64 = 1_000;
 
 /// The transport of a check. Only policies for other slots have none, and calling them as a check is a fault.
-pub(crate) fn transport(check: &dyn Policy) -> Transport {
+pub fn transport(check: &dyn Policy) -> Transport {
     check.description().transport.unwrap_or(Transport::Tcp)
 }
 
 /// The reply that a check gets if a service sends `body`: the host reads only as much as the request asks for.
-pub(crate) fn reply(transport: Transport, seed: Seed, request: &Request, mut body: Vec<u8>) -> Reply {
+pub fn reply(transport: Transport, seed: Seed, request: &Request, mut body: Vec<u8>) -> Reply {
     let (limit, end) = (request.reply_bytes as usize, request.reply_end.as_slice());
     let is_stream = matches!(transport, Transport::Tcp | Transport::Tls);
     if is_stream

@@ -19,7 +19,7 @@ use wasmtime::{ResourceLimiter, Store, Trap, WasmBacktrace};
 
 use crate::compile::child::panic_message;
 use crate::contract;
-pub(crate) use crate::engine::{Engine, engine_name};
+use crate::engine::Engine;
 
 /// Stack size of a guest. Legitimate policies need less; runaway recursion stops here.
 pub const STACK_BYTES: usize = 512 << 10;

@@ -91,12 +91,12 @@ impl Bench {
             let count = pluralize(&size, unit, &units);
             let failure = |fault: &Fault| Failure::plain(format!("with {count}: {fault}")).at(location.clone());
             let measure = |policy: &policy::PreparedPolicy, config: &str| match slot {
-                Slot::Signing => policy::measure_review(policy, config, (size, body_bytes), BENCH_TIME)
+                Slot::Signing => authoring::measure_review(policy, config, (size, body_bytes), BENCH_TIME)
                     .map_err(|fault| failure(&fault)),
-                Slot::Check => policy::measure_check(policy, config, (size, &vec![b'x'; body_bytes]), BENCH_TIME)
+                Slot::Check => authoring::measure_check(policy, config, (size, &vec![b'x'; body_bytes]), BENCH_TIME)
                     .map_err(|fault| failure(&fault)),
                 Slot::Reward | Slot::Ban => {
-                    policy::measure(policy, slot, config, size, BENCH_TIME).map_err(|mut failing| {
+                    authoring::measure(policy, slot, config, size, BENCH_TIME).map_err(|mut failing| {
                         failing.inputs.settings = Settings { deadline_ms: limits.deadline_ms, ..settings.clone() };
                         let printed = self
                             .output

@@ -36,8 +36,8 @@ pub struct Build {
 impl Build {
     pub fn run(self) -> Result<(), Failure> {
         note(&format!("building {}", self.dir.display()));
-        let options = policy::BuildOptions { locked: self.locked, target_dir: self.target_dir };
-        let built = policy::build(&self.dir, self.out.as_deref(), &options)
+        let options = authoring::BuildOptions { locked: self.locked, target_dir: self.target_dir };
+        let built = authoring::build(&self.dir, self.out.as_deref(), &options)
             .map_err(|error| Failure::plain(error.to_string()))?;
         let (file, digest) = (built.path.display().to_string(), built.digest.to_string());
         let answer = serde_json::json!({ "file": file, "component": digest, "bytes": built.size });

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use api::problem::Code;
 use api::view::{InputsView, RowAnswer};
+use authoring::{CaseWriter, Expected, FailedCall, unhex};
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
@@ -13,7 +14,6 @@ use commands::text::{note, pluralize, print};
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
 use kernel::{Digest, Settings};
-use policy::{CaseWriter, Expected, FailedCall, unhex};
 use serde_json::json;
 
 use super::fault::{smallest_text, write_new_file};
@@ -182,7 +182,7 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
     let (engine, location) = (create_engine()?, file.display().to_string());
     let mut different = 0;
     for case in cases {
-        let parsed_cases = policy::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
+        let parsed_cases = authoring::cases(&case.text).map_err(|error| Failure::plain(error.to_string()))?;
         for parsed_case in &parsed_cases {
             let result = parsed_case
                 .run(&engine, case.inputs.slot, bytes)
@@ -225,7 +225,7 @@ impl CapturedCase {
             extra: view.extra.clone(),
             ..Description::default()
         };
-        let reread = policy::cases(&text).and_then(|read| match read.as_slice() {
+        let reread = authoring::cases(&text).and_then(|read| match read.as_slice() {
             [case] => case.inputs(inputs.slot, &description),
             _ => Ok(None),
         });

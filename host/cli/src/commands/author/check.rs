@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use authoring::FailedCall;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
@@ -10,7 +11,7 @@ use commands::text::{pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
-use policy::{FailedCall, TRIAL_TIME, Trial};
+use policy::{TRIAL_TIME, Trial};
 
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};

@@ -4,11 +4,12 @@ use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use authoring::{FailedCall, MinimalFailure};
 use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{Columns, NONE};
-use policy::{Engine, FailedCall, MinimalFailure};
+use policy::Engine;
 
 /// Maximum number of members that are shown.
 const MAX_SHOWN: usize = 8;

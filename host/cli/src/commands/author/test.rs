@@ -4,6 +4,7 @@ mod cache;
 
 use std::path::PathBuf;
 
+use authoring::CaseError;
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
@@ -13,7 +14,6 @@ use commands::options::values::slot;
 use commands::text::{pluralize, print};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
-use policy::CaseError;
 use serde_json::json;
 
 use super::capture::MAX_CASES_BYTES;
@@ -56,7 +56,7 @@ impl Test {
         let location = file.display().to_string();
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
         let config = self.config.as_deref().map(read_config).transpose()?;
-        let cases = policy::cases(&text).map_err(|error| case_failure(&error, &location))?;
+        let cases = authoring::cases(&text).map_err(|error| case_failure(&error, &location))?;
         let engine = create_engine_with(cache::for_component(&bytes))?;
         let slot = match self.slot {
             Some(slot) => slot,
@@ -123,7 +123,7 @@ fn case_failure(error: &CaseError, file: &str) -> Failure {
     }
 }
 
-fn result_text(result: &policy::CaseResult) -> String {
+fn result_text(result: &authoring::CaseResult) -> String {
     if result.passed() {
         // A case with a fault passes only if it expects the fault.
         let fault = result.faults.first().map_or_else(String::new, |fault| format!(" (failed as expected in {fault})"));

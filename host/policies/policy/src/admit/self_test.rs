@@ -16,7 +16,7 @@ const REPLY_HINT: &str = "fix `judge_reply` (in JavaScript `judgeReply`): member
                           return a verdict for every reply";
 
 /// The named calls of the self-test, for the slots `ban` and `reward`.
-pub(crate) fn round_calls(description: &Description) -> [(&'static str, RoundInput, Members, Vec<u8>); 3] {
+pub fn round_calls(description: &Description) -> [(&'static str, RoundInput, Members, Vec<u8>); 3] {
     let (round, members, memory) = sample(description);
     let no_members = Members {
         extra: members.extra.iter().map(|column| Column { values: Vec::new(), ..column.clone() }).collect(),

@@ -6,8 +6,8 @@
 use std::sync::OnceLock;
 
 use kernel::policies::decide::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
-use policy::{Admitted, Engine, Findings, Label, admit, pack};
-use wit_component::StringEncoding;
+use policy::{Admitted, Engine, Findings, admit};
+use wit_component::{ComponentEncoder, StringEncoding};
 use wit_parser::Resolve;
 
 pub const WIT: &str = include_str!("../../../../../wit/policy.wit");
@@ -43,6 +43,11 @@ pub fn limits() -> LimitSettings {
 pub fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| Engine::new().unwrap())
+}
+
+/// Wraps a core module with an embedded world.
+pub fn component(module: &[u8]) -> Vec<u8> {
+    ComponentEncoder::default().validate(true).module(module).unwrap().encode().unwrap()
 }
 
 pub fn admitted(slot: Slot, component: &[u8], config: &str) -> Admitted {
@@ -182,8 +187,7 @@ impl Guest {
 
     /// The component.
     pub fn build(&self) -> Vec<u8> {
-        let label = Label { name: "guest".into(), version: "1".into(), description: "A guest of the tests".into() };
-        pack(&self.module(), &label).unwrap()
+        component(&self.module())
     }
 
     /// Admits the component with an empty config.

@@ -3,90 +3,13 @@
 use kernel::checks::exchange::{self, BATCH_CHECKS, REQUEST_BYTES, Reply};
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::policies::decide::{FaultKind, Policy as _, Slot};
-use policy::{Admitted, Findings, Label, admit, cases, pack};
-use wit_component::StringEncoding;
-use wit_parser::Resolve;
+use policy::admit;
 
-use crate::guests::{ALLOCATOR, BAN_STRIKES, CHECK_WIT, WIT, assert_rejected, engine, limits};
-
-/// Parts of a check over TCP in WebAssembly text. In each part `$out` points to the result, whose list has its pointer
-/// at offset 4 and its length at 8. A request has 44 bytes, with its body at offset 24 and reply-bytes at 32. A reply has
-/// 48 bytes, with its body at offset 20. A verdict has 16 bytes, with its reason at offset 2.
-#[derive(Default)]
-struct Checker {
-    /// The check's only reason.
-    reason: &'static str,
-    /// Changes the description, whose transport is at offset 20.
-    describe: &'static str,
-    /// Runs for each seed; `$at` points to its request, which reads 100 bytes.
-    each_seed: &'static str,
-    after_prepare: &'static str,
-    /// Runs for each reply; `$reply` points to it, and `$at` to its verdict, which is "passed".
-    each_reply: &'static str,
-    after_judge: &'static str,
-}
-
-impl Checker {
-    fn build(&self) -> Vec<u8> {
-        let Self { reason, describe, each_seed, after_prepare, each_reply, after_judge } = self;
-        let list_of = |size: u32, each: String| {
-            format!(
-                "(local $out i32) (local $i i32) (local $at i32) (local $reply i32)
-                 (local.set $out (call $alloc (i32.const 16)))
-                 (local.set $at (call $alloc (i32.mul (local.get $n) (i32.const {size}))))
-                 (call $list (i32.add (local.get $out) (i32.const 4)) (local.get $at) (local.get $n))
-                 (loop $next
-                   (local.set $reply (i32.add (local.get $input) (i32.mul (local.get $i) (i32.const 48))))
-                   {each}
-                   (local.set $at (i32.add (local.get $at) (i32.const {size})))
-                   (local.set $i (i32.add (local.get $i) (i32.const 1)))
-                   (br_if $next (i32.lt_u (local.get $i) (local.get $n))))"
-            )
-        };
-        let requests = list_of(44, format!("(i32.store offset=32 (local.get $at) (i32.const 100)) {each_seed}"));
-        let verdicts = list_of(16, format!("(i32.store8 (local.get $at) (i32.const 1)) {each_reply}"));
-        let reason_bytes = reason.len();
-        let text = format!(
-            r#"(module
-              (memory (export "memory") 2)
-              (data (i32.const 16) "guest") (data (i32.const 32) "1") (data (i32.const 64) "{reason}")
-              {ALLOCATOR}
-              (func (export "pingward:check/check@1.0.0#describe") (param i32 i32) (result i32)
-                (local $out i32)
-                (local.set $out (call $alloc (i32.const 32)))
-                (call $list (i32.add (local.get $out) (i32.const 4)) (i32.const 16) (i32.const 5))
-                (call $list (i32.add (local.get $out) (i32.const 12)) (i32.const 32) (i32.const 1))
-                (i32.store8 offset=20 (local.get $out) (i32.const 2))
-                (call $list (i32.const 48) (i32.const 64) (i32.const {reason_bytes}))
-                (call $list (i32.add (local.get $out) (i32.const 24)) (i32.const 48) (i32.const 1))
-                {describe}
-                (local.get $out))
-              (func (export "pingward:check/check@1.0.0#prepare")
-                (param i32 i32 i64) (param $input i32) (param $n i32) (result i32)
-                {requests} {after_prepare} (local.get $out))
-              (func (export "pingward:check/check@1.0.0#judge")
-                (param i32 i32) (param $input i32) (param $n i32) (result i32)
-                {verdicts} {after_judge} (local.get $out)))"#
-        );
-        let mut module = wat::parse_str(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
-        let mut resolve = Resolve::default();
-        resolve.push_str("policy.wit", WIT).unwrap();
-        let package = resolve.push_str("check.wit", CHECK_WIT).unwrap();
-        let world = resolve.select_world(&[package], Some("check-policy")).unwrap();
-        wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
-        pack(&module, &Label { name: "checker".into(), version: "1".into(), description: String::new() }).unwrap()
-    }
-
-    fn admit(&self) -> Result<Admitted, Findings> {
-        admit(engine(), Slot::Check, &self.build(), "{}", &limits())
-    }
-}
+use crate::checker::{Checker, TRAP_ON_THREE_BYTES};
+use crate::guests::{BAN_STRIKES, assert_rejected, engine, limits};
 
 const ENDLESS_LOOP: &str = "(loop $forever (br $forever))";
 const ONE_TOO_FEW: &str = "(i32.store offset=8 (local.get $out) (i32.sub (local.get $n) (i32.const 1)))";
-/// The self-test has no reply of this length.
-const TRAP_ON_THREE_BYTES: &str =
-    "(if (i32.eq (i32.load offset=24 (local.get $reply)) (i32.const 3)) (then unreachable))";
 
 #[test]
 fn description_needs_a_known_transport_and_known_placeholders() {
@@ -154,13 +77,6 @@ fn only_the_reply_that_causes_a_trap_is_void() {
     let outcomes: Vec<_> = judged.verdicts.iter().map(|verdict| verdict.outcome).collect();
     assert_eq!(outcomes, [CheckOutcome::Passed, CheckOutcome::Unknown, CheckOutcome::Passed]);
     assert_eq!((judged.verdicts[1], judged.fault.unwrap().kind), (HostReason::Fault.into(), FaultKind::Trap));
-
-    let run = |expect: &str| {
-        let text = format!("[[case]]\nname = 'c'\nreplies = [{{}}, {{ name = 'odd', body = 'bad' }}]\n{expect}");
-        cases(&text).unwrap()[0].run(engine(), Slot::Check, &checker.build()).unwrap().differences
-    };
-    assert!(run("expect.outcome = ['passed', 'unknown']")[0].starts_with("the policy failed with reply 2 (odd): trap"));
-    assert_eq!(run("expect.outcome = ['passed', 'unknown']\nexpect.fault = 'trap'"), [""; 0]);
 }
 
 #[test]

@@ -8,12 +8,12 @@
     reason = "a test that fails may panic"
 )]
 
+mod checker;
 mod guests;
 mod random_replies;
 
 mod admission;
 mod cache;
-mod capture;
 mod checks;
 mod compat;
 mod default_policies;

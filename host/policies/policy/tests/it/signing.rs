@@ -2,13 +2,13 @@
 
 use kernel::policies::decide::{Call, FaultKind, LimitSettings, Policy, Slot, sample};
 use kernel::records::review::{self, BatchContext, POLICY_FAULT, Review, ReviewedRecord};
-use policy::{Admitted, Findings, Label, PreparedPolicy, admit, inspect, pack};
+use policy::{Admitted, Findings, PreparedPolicy, admit, inspect};
 use proptest::prelude::*;
 use test_support::seeds;
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
-use crate::guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, engine, limits};
+use crate::guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, component, engine, limits};
 use crate::native;
 
 const SIGN_QUOTA: &[u8] = include_bytes!("../../../../../plugins/prebuilt/sign-quota.wasm");
@@ -61,7 +61,7 @@ impl Signer {
         let package = resolve.push_str("policy.wit", WIT).unwrap();
         let world = resolve.select_world(&[package], Some("signing-policy")).unwrap();
         wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
-        pack(&module, &Label { name: "signer".into(), version: "1".into(), description: String::new() }).unwrap()
+        component(&module)
     }
 
     fn admit(&self) -> Result<Admitted, Findings> {

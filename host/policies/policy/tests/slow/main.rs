@@ -1,4 +1,4 @@
-//! Tests that need clang, or compile the cookbook or large components. `cargo test` does not run them;
+//! Tests that compile the cookbook or large components. `cargo test` does not run them;
 //! `.ci/run slow` does.
 #![allow(
     missing_docs,
@@ -21,5 +21,4 @@ mod random_rounds;
 mod cookbook_a;
 mod cookbook_b;
 mod cookbook_checks;
-mod languages;
 mod metering;

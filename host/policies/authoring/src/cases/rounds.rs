@@ -4,11 +4,11 @@ use kernel::checks::CheckMode;
 use kernel::members::owner::key::OwnerKey;
 use kernel::policies::decide::Slot;
 use kernel::{Digest, NodeId, Points, Settings, State};
+use policy::Admitted;
 
 use super::file::PerMember;
 use super::simulated_cluster::{RejectedCommand, SimulatedCluster, node};
 use super::{Case, CaseError, CaseResult, MAX_MEMBERS};
-use crate::admit::Admitted;
 
 /// Maximum number of rounds of a case.
 const MAX_ROUNDS: usize = 100_000;

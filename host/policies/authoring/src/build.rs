@@ -11,8 +11,8 @@ use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::base::text::decode;
 use kernel::policies::decide::Slot;
+use policy::contract;
 
-use crate::contract;
 use crate::pack::{Label, PackError};
 
 mod c;

@@ -1,10 +1,11 @@
 //! Policy calls written as cases: a recorded round passes when it runs again, and a fault is reduced to the members
 //! that cause it.
 
+use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
 use kernel::Settings;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Policy, Slot, sample};
-use policy::{Case, CaseResult, CaseWriter, Expected, FailedCall, admit, cases, measure, prepare};
+use policy::{admit, prepare};
 
 use crate::guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};
 

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use kernel::policies::decide::Slot;
+use policy::contract::{AUTHORS_WIT, CHECK_WIT};
 use toml::Table;
 
 use crate::build::Language;
-use crate::contract::{AUTHORS_WIT, CHECK_WIT};
 
 /// The lock file of a new project: the package versions that pingward was tested with. cargo removes the entries that
 /// the project does not use.

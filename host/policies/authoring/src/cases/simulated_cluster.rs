@@ -15,13 +15,12 @@ use kernel::{
     LogIndex, NodeId, Operate, Operation, Points, ProtocolVersion, RaiseLevel, Ready, Rejection, RoundId, RoundRecord,
     Seat, Settings, Stage, StartTerm, State, Super, Term,
 };
+use policy::samples::NOW_MS;
+use policy::{Admitted, engine_name};
 
 use super::LOG_LINES;
 use super::file::{PerMember, Start};
-use crate::admit::Admitted;
 use crate::minimize::FailedCall;
-use crate::samples::NOW_MS;
-use crate::sandbox::engine_name;
 
 /// The cluster's only super.
 const FOUNDER: NodeId = NodeId([0xff; 32]);

@@ -8,10 +8,10 @@ use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Memb
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
 use kernel::{Digest, NodeId, Settings};
+use policy::PreparedPolicy;
+use policy::samples::{self, NOW_MS};
 
 use crate::minimize::FailedCall;
-use crate::prepared::PreparedPolicy;
-use crate::samples::{self, NOW_MS};
 
 /// Fewest calls for a useful median.
 const MIN_CALLS: usize = 5;

@@ -13,13 +13,13 @@ use std::{fs, io};
 use kernel::Digest;
 use kernel::base::plain;
 use kernel::policies::decide::Slot;
+use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{
     BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_world_wit, typescript,
 };
-use crate::contract;
 use crate::pack::{Label, label_component};
 
 const TOOL: &str = "componentize-qjs";
@@ -312,7 +312,7 @@ mod tests {
         let sources = sources(&root.join("plugins/cookbook/ripe-atlas-js"), &manifest, slot).unwrap();
         let bytes = fs::read(root.join("plugins/prebuilt/cookbook/ripe-atlas-js.wasm")).unwrap();
         assert_eq!(
-            crate::annotations::read(&bytes, "revision").map(str::to_owned),
+            policy::annotation(&bytes, "revision").map(str::to_owned),
             Some(revision(&manifest.tools.componentize.unwrap(), &sources)),
             "its source, the SDK or the contract changed: run `.ci/generate components` with node installed, and commit"
         );

@@ -1,8 +1,7 @@
 //! Wraps a core module, as compilers produce it, into a component that pingward loads.
 
+use wasm_encoder::{ComponentSection as _, CustomSection};
 use wasm_metadata::{AddMetadata, AddMetadataField};
-
-use crate::annotations;
 
 /// Metadata in a component, for people only: pingward does not evaluate it.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -58,7 +57,7 @@ pub(crate) fn label_component(component: &[u8], label: &Label, revision: Option<
     // The order of the annotations is part of the component's digest.
     for (name, text) in [("description", description), ("revision", revision), ("version", Some(&label.version))] {
         if let Some(text) = text {
-            annotations::append(&mut labelled, name, text);
+            CustomSection { name: name.into(), data: text.as_bytes().into() }.append_to_component(&mut labelled);
         }
     }
     Ok(labelled)

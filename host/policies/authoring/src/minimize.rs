@@ -10,8 +10,8 @@ use kernel::Settings;
 use kernel::base::plain;
 use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, Policy, Slot};
+use policy::round_calls;
 
-use crate::admit::self_test::round_calls;
 use crate::cases::{CaseWriter, Expected, fields};
 
 /// Maximum number of policy calls of one search.

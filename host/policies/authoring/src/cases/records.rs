@@ -10,11 +10,11 @@ use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts, judge, verdicts};
 use kernel::records::usage::Usage;
 use kernel::{Digest, NodeId, Standing};
+use policy::samples::NOW_MS;
 
 use super::file::{self, BatchKeys, Expect, RecordRow, body_bytes, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, last_lines, row_label};
-use crate::samples::NOW_MS;
 
 /// Valid values of `expect.verdict`.
 const VERDICTS: [&str; 2] = ["sign", "refuse"];

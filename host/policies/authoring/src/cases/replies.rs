@@ -7,12 +7,12 @@ use kernel::base::format::hex;
 use kernel::checks::exchange::{self, BATCH_BYTES, BATCH_CHECKS, REPLY_BYTES, Reply, Request, Seed, Transport};
 use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::policies::decide::{Fault, LogLine, Policy};
+use policy::samples::{self, NOW_MS, ROUND_TRIP_US};
 use serde::Deserialize;
 
 use super::file::{self, Expect, body_bytes, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, last_lines, row_label};
-use crate::samples::{self, NOW_MS, ROUND_TRIP_US};
 
 const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
 

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 
 use kernel::base::text::lookalike_in_line;
 use kernel::policies::decide::Slot;
+use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::Files;
 use wit_bindgen_core::wit_parser::Resolve;
@@ -16,7 +17,6 @@ use wit_bindgen_core::wit_parser::Resolve;
 use super::{
     BuildError, BuildOptions, CompilerOutput, Language, STACK_BYTES, create_build_dir, parse_slot, read, read_world_wit,
 };
-use crate::contract;
 use crate::pack::{Label, pack};
 
 /// Sources of the SDK that all slots use.

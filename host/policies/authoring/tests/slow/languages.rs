@@ -2,9 +2,10 @@
 
 use std::sync::OnceLock;
 
+use authoring::{BuildError, BuildOptions, Language, build, project};
 use kernel::policies::decide::{Description, Policy as _, Slot};
 use kernel::records::review::{Review, ReviewedRecord};
-use policy::{Admitted, BuildError, BuildOptions, Language, build, project};
+use policy::Admitted;
 use proptest::prelude::*;
 
 use crate::native;

@@ -10,13 +10,11 @@
 
 use kernel::policies::decide::{Fault, FaultKind, LogLine, Slot};
 use kernel::{Settings, Standing};
+use policy::{Engine, Findings, admit, prepare};
 use serde_json::Value as Json;
 use toml::Spanned;
 
-use crate::admit::{admit, prepare};
-use crate::finding::Findings;
 use crate::minimize::FailedCall;
-use crate::sandbox::Engine;
 
 mod call;
 mod file;

@@ -8,12 +8,12 @@ use kernel::policies::decide::{
 };
 use kernel::round::fact;
 use kernel::{Digest, Settings, Standing};
+use policy::samples::NOW_MS;
 
 use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, last_lines, row_label};
 use crate::minimize::FailedCall;
-use crate::samples::NOW_MS;
 
 /// The parts of a policy's result that a case can check.
 #[derive(Debug, Default)]

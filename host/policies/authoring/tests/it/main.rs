@@ -1,0 +1,19 @@
+//! Runs test cases against components that fail.
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test that fails may panic"
+)]
+
+#[path = "../../../policy/tests/it/checker.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod checker;
+#[path = "../../../policy/tests/it/guests.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod guests;
+
+mod capture;
+mod replies;

@@ -1,0 +1,24 @@
+//! Tests that need clang, or compile large components. `cargo test` does not run them; `.ci/run slow` does.
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test that fails may panic"
+)]
+
+#[path = "../../../policy/tests/it/guests.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod guests;
+#[path = "../../../policy/tests/it/native.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod native;
+#[path = "../../../policy/tests/it/random_replies.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod random_replies;
+#[path = "../../../policy/tests/slow/random_rounds.rs"]
+#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
+mod random_rounds;
+
+mod languages;
