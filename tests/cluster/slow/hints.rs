@@ -16,7 +16,7 @@ fn test_of(code: AlertCode) -> Option<fn()> {
     use AlertCode::*;
     Some(match code {
         SuperSilent => supers::a_lost_super_is_removed,
-        SuperBehind | NoRounds => supers::a_super_behind_a_slow_link_catches_up,
+        SuperBehind | NoRounds => supers::a_super_behind_a_faulty_link_catches_up,
         SuperOverloaded => supers::an_overloaded_super_gets_longer_rounds,
         ClockOff | TimeJumped => supers::a_jump_of_the_time_is_confirmed_or_taken_back,
         RoundsSuspect | LinkDoubted => supers::nodes_that_fall_silent_together_are_accepted_as_gone,

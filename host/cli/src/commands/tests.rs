@@ -88,7 +88,10 @@ fn every_command_that_asks_a_node_has_the_same_connection_options() {
         }
     });
     // These read a node's config and ask no node. In no command is --config anything else.
-    assert_eq!(local, ["run", "doctor", "config check", "config show", "notify test", "cluster restore"]);
+    assert_eq!(
+        local,
+        ["run", "doctor", "config check", "config show", "notify test", "cluster restore", "cluster rejoin"]
+    );
 }
 
 /// The help of each command, as a terminal of 80 columns shows it.

@@ -215,5 +215,5 @@ async fn an_alert_that_ends_while_the_receiver_is_unreachable_is_never_sent() {
         ready(Err(DeliveryError::temporary("no route")))
     };
     queue.deliver_all("test", server).await;
-    assert_eq!(attempts.borrow()[1..], ["alert history_short"]);
+    assert_eq!(attempts.borrow()[1..], ["pingward: alert history_short"]);
 }

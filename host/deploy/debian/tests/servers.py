@@ -28,7 +28,7 @@ class Mail(StreamRequestHandler):
         replies = {b"EHLO": b"250-mail\r\n250 AUTH PLAIN", b"AUTH": b"235 ok", b"QUIT": b"221 bye"}
         self.wfile.write(b"220 mail\r\n")
         for line in self.rfile:
-            if line.startswith(b"AUTH"):
+            if line.split() == [b"AUTH", b"PLAIN"]:
                 self.wfile.write(b"334 \r\n")
                 self.rfile.readline()
             elif line.startswith(b"DATA"):

@@ -14,7 +14,7 @@ use super::{command, operate, wait_for, wait_for_end, wait_for_voters};
 /// Runs a stopped super in this process, where `act` controls it.
 fn take_over(site: &Site, act: impl AsyncFnOnce(&SuperPart)) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let config = config::load(&site.folder.join("node.toml"), &Default::default()).unwrap();
+        let config = config::load(&site.folder.join("node.toml"), &[]).unwrap();
         let running = node::start(config, node::StartOptions::default()).await.unwrap();
         act(running.context().part::<SuperPart>().unwrap()).await;
         running.stop().await.unwrap();

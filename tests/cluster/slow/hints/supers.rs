@@ -32,7 +32,7 @@ pub fn a_lost_super_is_removed() {
 }
 
 #[test]
-pub fn a_super_behind_a_slow_link_catches_up() {
+pub fn a_super_behind_a_faulty_link_catches_up() {
     let folder = tempfile::tempdir().unwrap();
     let ([site, ..], _running) = start_group(folder.path(), "");
     let slow = Site::new(folder.path(), "slow");
@@ -42,8 +42,8 @@ pub fn a_super_behind_a_slow_link_catches_up() {
     let _slow = Process::start("slow", folder.path(), &join);
     wait_for_voters(&site, 4);
 
-    // Heartbeats have their own connection, and need less than this.
-    link.limit(6_000);
+    // Heartbeats have their own connection, and are smaller than this.
+    link.limit(1_000);
     let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
     let is_behind = AtomicBool::new(false);
     let (behind, late) = std::thread::scope(|scope| {
@@ -62,7 +62,7 @@ pub fn a_super_behind_a_slow_link_catches_up() {
     });
     assert!(operate(&site, &command(&behind, "cluster members", &[])).contains("slow"));
     assert!(operate(&slow, &command(&late, "cluster members", &[])).contains("leader"));
-    link.limit(u32::MAX);
+    link.limit(usize::MAX);
     wait_for_end(&site, AlertCode::SuperBehind);
     wait_for_end(&slow, AlertCode::NoRounds);
 }

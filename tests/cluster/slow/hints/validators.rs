@@ -77,7 +77,7 @@ pub fn a_lost_validator_is_removed_and_its_records_are_imported() {
         until(text, || Some(wait_for(&site, AlertCode::RecordsFewCopies)).filter(|it| it.summary.contains(text)))
     };
     operate(&new, &command(&lacks("no validator stores 2"), "record import", &["all.jsonl"]));
-    operate(&site, &command(&lacks("no validator stores 1"), "record accept-loss", &[]));
+    operate(&site, &command(&lacks("no validator stores 1"), "record accept-loss", &["burnt"]));
     wait_for_end(&site, AlertCode::RecordsFewCopies);
 }
 

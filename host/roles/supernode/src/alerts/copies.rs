@@ -36,7 +36,7 @@ impl CopiesHealth {
                 "add a validator that has them: `pingward validators add`"
             } else {
                 "add a validator that has them, or give one an export with `pingward record import FILE`; a follower may \
-                 still have them. If no copy is left, `pingward record accept-loss` ends this alert"
+                 still have them. If no copy is left, `pingward record accept-loss --reason TEXT` ends this alert"
             };
             return Some(
                 AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint),
