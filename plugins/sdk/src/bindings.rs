@@ -53,7 +53,7 @@ pub mod signing {
 
 pub mod check {
     wit_bindgen::generate!({
-        path: ["wit", "wit/check"],
+        path: "wit/check",
         world: "pingward:check/check-policy",
         pub_export_macro: true,
         export_macro_name: "export_world",
@@ -66,7 +66,7 @@ pub mod check {
 
 pub mod authors {
     wit_bindgen::generate!({
-        path: ["wit", "wit/authors"],
+        path: "wit/authors",
         world: "pingward:authors/author-policy",
         pub_export_macro: true,
         export_macro_name: "export_world",

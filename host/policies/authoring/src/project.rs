@@ -58,9 +58,12 @@ const SDK_FILES: [(&str, &str); 23] = files![
     "plugins/sdk/src/testing.rs",
     "plugins/sdk/src/wellformed.rs",
 ];
+const POLICY_WIT: &str = include_str!("../wit/policy.wit");
 /// The contract, with paths relative to its folder.
-const WIT_FILES: [(&str, &str); 3] = [
-    ("policy.wit", include_str!("../wit/policy.wit")),
+const WIT_FILES: [(&str, &str); 5] = [
+    ("policy.wit", POLICY_WIT),
+    ("check/deps/policy.wit", POLICY_WIT),
+    ("authors/deps/policy.wit", POLICY_WIT),
     (CHECK_WIT, include_str!("../wit/check/check.wit")),
     (AUTHORS_WIT, include_str!("../wit/authors/authors.wit")),
 ];

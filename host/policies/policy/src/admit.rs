@@ -67,6 +67,8 @@ pub struct Admitted {
     pub config_digest: Digest,
     /// The result of the policy's `describe`.
     pub description: Description,
+    /// Whether the component imports WASI, which releases before 0.10.0 refuse.
+    pub imports_wasi: bool,
 }
 
 /// Runs the checklist. `config` is canonical JSON. The engine's options determine whether a separate process compiles
@@ -87,9 +89,10 @@ pub fn admit(
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
     self_test::run(slot, &policy, config)?;
 
+    let imports_wasi = imports(engine, &component).iter().any(|name| contract::is_wasi(name));
     let (component, config_digest) = (Digest::of(bytes), Digest::of(config.as_bytes()));
     let digest = Digest::of_policy(component, config_digest);
-    Ok(Admitted { policy, digest, component, config_digest, description })
+    Ok(Admitted { policy, digest, component, config_digest, description, imports_wasi })
 }
 
 /// Loads a policy that passed [`admit`] before. Skips the self-test and the checks against the cluster's limits: an
@@ -153,7 +156,8 @@ pub(crate) fn check_is_component(bytes: &[u8]) -> Result<(), Findings> {
     }
     let build = "`pingward policy build DIR` makes a component";
     if wasmparser::Parser::is_core_wasm(bytes) {
-        return Err(Findings::one("component", "this is a core module, not a component", format!("wrap it: {build}")));
+        let hint = format!("{build}; without our SDK, compile for wasm32-wasip2, or run `wasm-tools component new`");
+        return Err(Findings::one("component", "this is a core module, not a component", hint));
     }
     let start = String::from_utf8_lossy(bytes.get(..bytes.len().min(16)).unwrap_or_default());
     let message = format!("this is not a WebAssembly file: it starts with `{}`", plain::shortened(&start, 40));
@@ -165,7 +169,8 @@ pub(crate) fn decode(engine: &Engine, bytes: &[u8]) -> Result<Component, Finding
 }
 
 fn check_imports(engine: &Engine, component: &Component) -> Result<(), Findings> {
-    let offenders: Vec<String> = imports(engine, component).into_iter().filter(|name| !is_log(name)).collect();
+    let offenders: Vec<String> =
+        imports(engine, component).into_iter().filter(|name| !is_log(name) && !contract::is_wasi(name)).collect();
     if offenders.is_empty() {
         return Ok(());
     }
@@ -185,11 +190,7 @@ fn check_imports(engine: &Engine, component: &Component) -> Result<(), Findings>
             "upgrade pingward, or build the policy without the newer functions",
         ));
     }
-    let hint = if offenders.iter().any(|name| name.starts_with("wasi:")) {
-        "policies have no clock, randomness or files: use the time and seed arguments, and build for wasm32-unknown-unknown"
-    } else {
-        "a policy may import `pingward:policy/log` and nothing else"
-    };
+    let hint = "a policy may import `pingward:policy/log` and WASI, and nothing else";
     Err(Findings::one("imports", format!("it imports {}", names.join(", ")), hint))
 }
 

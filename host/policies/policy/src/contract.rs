@@ -44,3 +44,8 @@ pub const fn file(slot: Slot) -> &'static str {
 pub(crate) fn is_named_in(name: &str) -> bool {
     name.contains("pingward:policy/") || name.contains("pingward:check/") || name.contains("pingward:authors/")
 }
+
+/// Whether an import belongs to WASI. Standard libraries import it even if the policy never calls it.
+pub(crate) fn is_wasi(name: &str) -> bool {
+    name.starts_with("wasi:")
+}

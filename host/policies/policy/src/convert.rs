@@ -34,7 +34,7 @@ pub(crate) mod worlds {
     }
     pub(crate) mod authors {
         wasmtime::component::bindgen!({
-            path: ["wit", "wit/authors"],
+            path: "wit/authors",
             world: "pingward:authors/author-policy",
             ownership: Borrowing { duplicate_if_necessary: true },
             with: { "pingward:policy/types": super::reward::pingward::policy::types },
@@ -42,7 +42,7 @@ pub(crate) mod worlds {
     }
     pub(crate) mod check {
         wasmtime::component::bindgen!({
-            path: ["wit", "wit/check"],
+            path: "wit/check",
             world: "pingward:check/check-policy",
             ownership: Borrowing { duplicate_if_necessary: true },
         });

@@ -5,7 +5,7 @@
 //! - Execution: each call gets a fresh instance, with all limits set before guest code runs (`sandbox`). Every failure
 //!   becomes a fault with its kind.
 //!
-//! Invariants: the host links one function, the write-only `log`; no guest state survives an evaluation; no wasmtime
+//! Invariants: the only import that works is the write-only `log`; no guest state survives an evaluation; no wasmtime
 //! type is public in this crate; only native code that this program compiled is loaded (in `engine`, nowhere else).
 #![deny(unsafe_code)]
 
@@ -22,6 +22,7 @@ mod prepared;
 mod sandbox;
 #[cfg(debug_assertions)]
 mod test_cache;
+mod wasi;
 
 pub mod contract;
 mod convert;

@@ -61,6 +61,7 @@ impl Program {
             let guest: &mut Guest = wasmtime::StoreContextMut::data_mut(&mut guest);
             guest.write(level, &message)
         })?;
+        crate::wasi::link_as_traps(&mut linker, component)?;
         let linked = linker.instantiate_pre(component)?;
         let world = match slot {
             Slot::Reward => World::Reward(worlds::reward::RewardPolicyPre::new(linked)?),

@@ -227,6 +227,11 @@ impl Guest {
                 let no_reason = "it stopped itself (`unreachable`) and logged no reason";
                 (FaultKind::Trap, panic.unwrap_or_else(|| no_reason.into()))
             }
+            // Compilers keep large local variables on a stack of their own, in the guest's memory.
+            Some(Trap::MemoryOutOfBounds) => (
+                FaultKind::Trap,
+                "out of bounds memory access: a wrong pointer, or too many local variables for its stack".into(),
+            ),
             Some(trap) => (FaultKind::Trap, trap.to_string().trim_start_matches("wasm trap: ").to_string()),
             None => classify_by_text(error, limits),
         }

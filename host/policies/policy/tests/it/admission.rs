@@ -113,16 +113,21 @@ fn component_of_another_world_is_rejected() {
 }
 
 #[test]
-fn all_imports_except_log_are_rejected_by_name() {
+fn an_import_of_wasi_is_admitted_and_its_call_is_a_fault_that_names_it() {
     let mut guest = valid_guest();
     guest.imports = "import wasi:clocks/wall-clock@0.2.6;";
     guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (result i64)))"#.into();
-    assert_rejected(guest.admit(), "imports", &["`wasi:clocks/wall-clock@0.2.6#now`", "no clock, randomness or files"]);
+    assert!(guest.admit().unwrap().imports_wasi && !valid_guest().admit().unwrap().imports_wasi);
+    guest.before = "(drop (call $now))".into();
+    assert_rejected(guest.admit(), "self-test", &["trap: it called `wasi:clocks/wall-clock@0.2.6#now`", "no clock"]);
+}
 
+#[test]
+fn other_imports_are_rejected_by_name() {
     let mut guest = valid_guest();
     guest.imports = "import secret: func() -> u32;";
     guest.head = r#"(import "$root" "secret" (func $secret (result i32)))"#.into();
-    assert_rejected(guest.admit(), "imports", &["`secret`", "`pingward:policy/log` and nothing else"]);
+    assert_rejected(guest.admit(), "imports", &["`secret`", "`pingward:policy/log` and WASI, and nothing else"]);
 
     assert!(logging_guest().admit().is_ok());
 }
@@ -241,6 +246,6 @@ fn inspect_shows_components_that_admission_would_reject() {
     guest.head = r#"(import "wasi:clocks/wall-clock@0.2.6" "now" (func $now (result i64)))"#.into();
     let inspection = inspect(engine(), &guest.build(), "{}", &limits).unwrap();
     assert_eq!(inspection.imports, ["wasi:clocks/wall-clock@0.2.6#now"]);
-    assert!(inspection.describe_result.unwrap_err().to_string().contains("wasi:clocks"));
+    assert!(inspection.describe_result.is_ok());
     assert!(inspect(engine(), b"", "{}", &limits).is_err());
 }

@@ -183,3 +183,17 @@ fn policy_for_another_major_version_is_rejected_with_both_versions() {
         }
     }
 }
+
+#[test]
+fn each_folder_of_the_contract_resolves_alone() {
+    let wit = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("wit");
+    for (folder, world) in [("", "reward-policy"), ("check", "check-policy"), ("authors", "author-policy")] {
+        let mut resolve = wit_parser::Resolve::default();
+        let (package, _) = resolve.push_dir(wit.join(folder)).unwrap();
+        resolve.select_world(&[package], Some(world)).unwrap();
+    }
+    // These are copies and not links, so that they survive a download or `cp -r`.
+    for copy in ["check/deps/policy.wit", "authors/deps/policy.wit"] {
+        assert!(std::fs::read_to_string(wit.join(copy)).unwrap() == WIT, "run: cp wit/policy.wit wit/{copy}");
+    }
+}

@@ -17,6 +17,7 @@ mod cache;
 mod checks;
 mod compat;
 mod default_policies;
+mod determinism;
 mod hostile;
 mod hostile_checks;
 mod limits;

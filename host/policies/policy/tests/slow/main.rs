@@ -13,6 +13,7 @@
 #[allow(dead_code, reason = "only the other tests use all of it")]
 mod guests;
 #[path = "../it/native.rs"]
+#[allow(dead_code, reason = "only the other tests use all of it")]
 mod native;
 #[path = "../it/random_replies.rs"]
 mod random_replies;
