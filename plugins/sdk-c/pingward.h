@@ -66,6 +66,9 @@ typedef struct {
 #define PW_HAS_LABEL(key, values) pw_text("label.%s=%s", key, values)
 // The same number for members with the same value of the label; 0 = none.
 #define PW_SAME_LABEL(key) pw_text("label.%s", key)
+// The label as a whole number; PW_NO_NUMBER if it is missing or unreadable.
+#define PW_NUMBER(key) pw_text("number.%s", key)
+#define PW_NO_NUMBER INT64_MIN
 
 // The current round.
 typedef struct {

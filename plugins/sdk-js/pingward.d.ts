@@ -39,6 +39,9 @@ export const Extra: Readonly<{
   hasLabel(key: string, values: string): string;
   /** The same number for members with the same value of the label; 0 = none. */
   sameLabel(key: string): string;
+  /** The label as a whole number, which is exact up to 2^53; `NO_NUMBER` if it is missing or unreadable. */
+  number(key: string): string;
+  NO_NUMBER: number;
 }>;
 export const Transport: Readonly<{ HTTP: 0; HTTPS: 1; TCP: 2; TLS: 3; UDP: 4 }>;
 export const Outcome: Readonly<{ FAILED: 0; PASSED: 1; UNKNOWN: 2 }>;

@@ -72,6 +72,8 @@ export const Extra = Object.freeze({
   AWAY_MS: 'member.away-ms',
   hasLabel: (key, values) => `label.${key}=${values}`,
   sameLabel: (key) => `label.${key}`,
+  number: (key) => `number.${key}`,
+  NO_NUMBER: -(2 ** 63),
 });
 
 /** How the host carries a check. */

@@ -10,7 +10,6 @@ mod commands;
 pub mod demo;
 mod list_file;
 mod progress_bar;
-mod spreadsheet;
 #[cfg(test)]
 mod testing;
 mod trace;

@@ -16,11 +16,11 @@ use std::path::Path;
 use clap::Args;
 use commands::failure::Failure;
 use commands::files::read_text;
+pub use commands::skipped_lines::SkippedLines;
 use kernel::members::list::rows::{InputRow, ListRow, prepare};
 
 pub use self::columns::names;
 use self::skipped::Reason;
-pub use self::skipped::SkippedLines;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;
@@ -84,7 +84,7 @@ impl ListFile {
         let records = read_records(&lines.join("\n"), reading)?;
         let layout = columns::Layout::choose(&records, options)?;
         let Records { rows, skipped, mut notes, .. } = records;
-        if rows.iter().all(|record| record.url.is_err()) && skipped.has(Reason::Commented) {
+        if rows.iter().all(|record| record.url.is_err()) && Reason::Commented.is_in(&skipped) {
             return Err(Failure::new(
                 "every URL in the file is commented out",
                 "to read them, add --include-commented",
@@ -94,7 +94,7 @@ impl ListFile {
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
         for record in rows {
             if layout.is_inactive(&record) {
-                list.skipped.add(Reason::Inactive, record.line);
+                Reason::Inactive.skip(record.line, &mut list.skipped);
                 continue;
             }
             match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
@@ -107,7 +107,7 @@ impl ListFile {
                     });
                 }
                 Err(reason) => {
-                    list.skipped.add(reason, record.line);
+                    reason.skip(record.line, &mut list.skipped);
                     list.unreadable_ids.extend(layout.possible_ids(&record));
                 }
             }
@@ -125,7 +125,7 @@ impl ListFile {
         let prepared = prepare(&self.rows);
         for (row, skip) in prepared.skipped {
             let line = self.line(row);
-            self.skipped.add_other(skip.code(), &skip.to_string(), line);
+            self.skipped.add(skip.code(), &skip.to_string(), line);
         }
         (prepared.rows.into_iter().map(|(at, row)| (self.line(at), row)).collect(), self.skipped)
     }

@@ -43,6 +43,8 @@ pub mod records;
 pub mod renaming;
 pub mod setup;
 pub mod signed;
+pub mod skipped_lines;
+pub mod spreadsheet;
 mod suggest;
 pub mod super_url;
 pub mod text;

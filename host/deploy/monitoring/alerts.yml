@@ -203,6 +203,16 @@ groups:
         annotations:
           summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds, or was replaced automatically in the last 24 hours."
           description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
+      - alert: PingwardPayStopped
+        expr: |-
+          max by (cluster) ((pingward_pay_stopped and on (cluster, instance) pingward_leading == 1)) == 1
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Nodes are up, but the pay that used to flow has stopped for six rounds, and for twice its usual pause."
+          description: "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
           min by (cluster, instance, slot) (pingward_policy_prepared{place!="shadow"}) == 0
@@ -241,7 +251,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "An edit of a policy or a cluster setting in a super's config file has not applied."
+          summary: "An edit of a policy or a cluster setting in a super's config file has not applied, or all supers have joined with a value that the cluster never had."
           description: "`pingward status` says why, and what applies it; see The config file (protocol.md#the-config-file)."
       - alert: PingwardConfigNotLoaded
         expr: |-

@@ -32,6 +32,7 @@ pub use failure::PolicyFailure;
 pub use memory::{Memory, encode_delta, inflate_delta};
 pub(crate) use memory::{deflate_delta, xor};
 pub use rollback::LastRollback;
+pub use switch::IncomingMemory;
 pub(crate) use switch::STRIKES_BYTES;
 
 /// Marks an activation without a notice period in the change log and in events.
@@ -360,8 +361,12 @@ impl State {
     }
 
     fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, fx: &mut Effects) {
+        let forgets_replaced_rollback = self.has(Rule::OneStepRollback);
         let row = &mut self.slot_mut(slot).row;
         let cancelled = row.scheduled.replace(scheduled);
+        if forgets_replaced_rollback {
+            row.last_rollback = row.completed_rollback().cloned();
+        }
         fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
             fx.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });

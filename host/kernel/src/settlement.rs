@@ -6,4 +6,5 @@ pub mod grounds;
 pub mod guardrails;
 pub mod judge;
 mod pay;
+pub mod pay_flow;
 pub mod settle;

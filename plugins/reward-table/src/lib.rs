@@ -41,6 +41,7 @@ impl Reasons for Why {
 pub struct Table {
     rules: Vec<Rule>,
     labels: labels::Columns,
+    numbers: labels::NumberColumns,
 }
 
 impl Table {
@@ -98,15 +99,15 @@ impl Table {
 
 impl Policy for Table {
     fn configure(config: &mut Config) -> Result<Self, String> {
-        let mut labels = labels::Columns::default();
-        let rules = parse::rules(config, &mut labels)?;
+        let (mut labels, mut numbers) = Default::default();
+        let rules = parse::rules(config, &mut labels, &mut numbers)?;
         rule::refuse_unreachable(&rules)?;
-        Ok(Self { rules, labels })
+        Ok(Self { rules, labels, numbers })
     }
 
     fn about(&self) -> About {
         let about = About::new(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION")).reasons(self.reasons());
-        let about = self.labels.names().fold(about, |about, name| about.extra(&name));
+        let about = self.labels.names().chain(self.numbers.names()).fold(about, |about, name| about.extra(&name));
         let about = if self.uses_times() { about.extra(extra::RESPONSE_US) } else { about };
         if self.uses_checks() { about.checks() } else { about }
     }
@@ -117,6 +118,7 @@ impl RewardPolicy for Table {
         let checks = if self.uses_checks() { Some(members.checks()?) } else { None };
         let times = if self.uses_times() { Some(members.column(extra::RESPONSE_US)?) } else { None };
         let labels = self.labels.names().map(|name| members.column(&name)).collect::<Result<Vec<_>, _>>()?;
+        let numbers = self.numbers.names().map(|name| members.column(&name)).collect::<Result<Vec<_>, _>>()?;
         let settlement = Settlement::each(members, |row| match row.presence {
             Presence::Down => Pay::NOTHING.because(DOWN),
             Presence::Unknown => Pay::NOTHING.because(UNKNOWN),
@@ -124,6 +126,7 @@ impl RewardPolicy for Table {
             Presence::Up => self.pay(&Member {
                 class: Some(row.class),
                 labels: std::array::from_fn(|at| labels.get(at).map_or(0, |column| column.of(&row) as u32)),
+                numbers: std::array::from_fn(|at| numbers.get(at)?.number(&row)),
                 rtt_us: times.map(|times| times.of(&row)).filter(|us| *us > 0),
                 standing: row.standing,
                 age_us: u64::from(row.age).saturating_mul(round.interval_ms).saturating_mul(1_000),

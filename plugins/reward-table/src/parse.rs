@@ -4,7 +4,7 @@ use pingward_sdk::check::{Limit, excerpt};
 use pingward_sdk::config::Value;
 use pingward_sdk::{Config, Standing};
 
-use crate::labels::Columns;
+use crate::labels::{Columns, NumberColumns};
 use crate::rule::{Condition, PAID, Rule};
 
 /// Keeps the fuel for each member, and the number of reasons, within the host's limits.
@@ -12,9 +12,14 @@ const MAX_RULES: usize = 32;
 /// The default of the cluster setting `guardrails.points_member`, which a policy cannot read.
 const GUARDRAIL: u64 = 1_000;
 const DEFAULT_POINTS: u64 = 10;
-const KEYS: [&str; 8] = ["class", "labels", "max_rtt", "standing", "min_age", "min_value", "max_value", "points"];
+const KEYS: [&str; 9] =
+    ["class", "labels", "min_labels", "max_rtt", "standing", "min_age", "min_value", "max_value", "points"];
 
-pub(crate) fn rules(config: &mut Config, labels: &mut Columns) -> Result<Vec<Rule>, String> {
+pub(crate) fn rules(
+    config: &mut Config,
+    labels: &mut Columns,
+    numbers: &mut NumberColumns,
+) -> Result<Vec<Rule>, String> {
     let rules = config.take("rules");
     let max_points = config.integer("max_points", GUARDRAIL, 1..=1_000_000_000)?;
     let rules = match rules {
@@ -26,14 +31,14 @@ pub(crate) fn rules(config: &mut Config, labels: &mut Columns) -> Result<Vec<Rul
     };
     let numbered = (1..).zip(&rules);
     numbered
-        .map(|(number, value)| rule(value, max_points, labels).map_err(|why| format!("rule {number}: {why}")))
+        .map(|(number, value)| rule(value, max_points, labels, numbers).map_err(|why| format!("rule {number}: {why}")))
         .collect()
 }
 
 /// Supers round shorter round trips up to this.
 const MIN_RTT_US: i64 = 64;
 
-fn rule(value: &Value, max_points: u64, labels: &mut Columns) -> Result<Rule, String> {
+fn rule(value: &Value, max_points: u64, labels: &mut Columns, numbers: &mut NumberColumns) -> Result<Rule, String> {
     let Value::Object(entries) = value else { return Err("a rule must be a table, such as {\"points\":10}".into()) };
     if let Some((unknown, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str())) {
         return Err(format!("unknown key `{}`; {}", excerpt(unknown), hint(unknown)));
@@ -46,6 +51,9 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns) -> Result<Rule, St
     }
     if let Some(value) = get("labels") {
         conditions.extend(labels.read(value)?.into_iter().map(Condition::Label));
+    }
+    if let Some(value) = get("min_labels") {
+        conditions.extend(numbers.read(value)?.into_iter().map(Condition::MinLabel));
     }
     if let Some(value) = get("max_rtt") {
         let limit = duration("max_rtt", value, "50ms")?;
@@ -82,7 +90,7 @@ fn rule(value: &Value, max_points: u64, labels: &mut Columns) -> Result<Rule, St
     Ok(Rule { conditions, points })
 }
 
-fn integer(value: &Value) -> Option<i64> {
+pub(crate) fn integer(value: &Value) -> Option<i64> {
     match value {
         Value::Whole(number) => i64::try_from(*number).ok(),
         Value::Negative(number) => Some(*number),

@@ -5,7 +5,7 @@ use std::fmt;
 use pingward_sdk::Standing;
 use pingward_sdk::check::Limit;
 
-use crate::labels::{Bits, HasLabel};
+use crate::labels::{Bits, HasLabel, MinLabel, Numbers};
 
 /// The standings that are paid, with their names in a config.
 pub(crate) const PAID: [(&str, Standing); 3] =
@@ -17,6 +17,7 @@ pub(crate) struct Member {
     /// `None` stands for a class that no rule names.
     pub class: Option<u32>,
     pub labels: Bits,
+    pub numbers: Numbers,
     /// For a listed member, the duration of its check.
     pub rtt_us: Option<i64>,
     pub standing: Standing,
@@ -29,6 +30,7 @@ pub(crate) struct Member {
 pub(crate) enum Condition {
     Class(u32),
     Label(HasLabel),
+    MinLabel(MinLabel),
     MaxRtt(Limit),
     Standing(Vec<Standing>),
     MinAge(Limit),
@@ -41,6 +43,7 @@ impl Condition {
         match self {
             Self::Class(class) => member.class == Some(*class),
             Self::Label(label) => label.holds(&member.labels),
+            Self::MinLabel(label) => label.holds(&member.numbers),
             Self::MaxRtt(limit) => member.rtt_us.is_some_and(|rtt_us| rtt_us <= limit.us),
             Self::Standing(standings) => standings.contains(&member.standing),
             Self::MinAge(limit) => member.age_us >= limit.us.unsigned_abs(),
@@ -54,6 +57,7 @@ impl fmt::Display for Condition {
         match self {
             Self::Class(class) => write!(f, "class {class}"),
             Self::Label(label) => label.fmt(f),
+            Self::MinLabel(label) => label.fmt(f),
             Self::MaxRtt(limit) => write!(f, "an answer within {limit}"),
             Self::Standing(standings) => {
                 let named = PAID.iter().filter(|(_, standing)| standings.contains(standing));
@@ -88,6 +92,7 @@ impl Rule {
             Condition::Value(low, high) => Some((*low, *high)),
             Condition::Class(_)
             | Condition::Label(_)
+            | Condition::MinLabel(_)
             | Condition::MaxRtt(_)
             | Condition::Standing(_)
             | Condition::MinAge(_) => None,
@@ -100,6 +105,7 @@ impl Rule {
         let mut member = Member {
             class: None,
             labels: Bits::default(),
+            numbers: Numbers::default(),
             rtt_us: None,
             standing: Standing::Good,
             age_us: 0,
@@ -116,6 +122,7 @@ impl Rule {
                         label.set_if_implied_by(own, &mut member.labels);
                     }
                 }
+                Condition::MinLabel(label) => label.set_lowest(&mut member.numbers),
                 Condition::Standing(_) => {}
             }
         }

@@ -38,6 +38,9 @@ fn a_rule_behind_wider_rules_is_refused() {
         (r#"{"max_rtt":"1s","points":1},{"max_rtt":"1000ms","class":1,"points":2}"#, "rule 2 can never match"),
         (r#"{"max_rtt":"50us","points":1}"#, "rule 1: it can never match, because supers report no round trip"),
         (r#"{"labels":{"a":"x,y"},"points":1},{"labels":{"a":"X","b":1},"points":2}"#, "rule 2 can never match"),
+        (r#"{"min_labels":{"a":5},"points":1},{"min_labels":{"a":6},"points":2}"#, "rule 2 can never match"),
+        (r#"{"min_labels":{"a":"5"},"points":1}"#, "rule 1: `a` in `min_labels` must be a whole number"),
+        (r#"{"min_labels":{"a":1,"b":1,"c":1,"d":1},"points":1}"#, "rule 1: a table can have at most 3 labels"),
         (r#"{"min_age":"1d","points":1},{"min_age":"2d","points":2}"#, "rule 2 can never match"),
         (
             r#"{"standing":"good","points":1},{"standing":["warned","probation"],"points":2},{"points":3}"#,

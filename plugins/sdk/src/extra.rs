@@ -71,3 +71,22 @@ impl<'a> Members<'a> {
         self.extra(name).map(Values).ok_or_else(missing)
     }
 }
+
+/// What the column [`number`] has if the label is missing, or is no whole number.
+pub const NO_NUMBER: i64 = i64::MIN;
+
+/// The column with a label as a whole number, such as bytes served or a stake. Read it with [`Values::number`].
+#[must_use]
+#[inline]
+pub fn number(key: &str) -> String {
+    format!("number.{key}")
+}
+
+impl Values<'_> {
+    /// A member's value in a column [`number`]; `None` if its label is missing, or is no whole number.
+    #[must_use]
+    #[inline]
+    pub fn number(&self, row: &Row) -> Option<i64> {
+        self.0.get(row.index).copied().filter(|value| *value != NO_NUMBER)
+    }
+}

@@ -1,7 +1,7 @@
 //! Measures the disk space that history takes per member and round, by table: with simulated members on the internet,
 //! and with real followers on three supers.
 
-mod network;
+pub(crate) mod network;
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -8,6 +8,7 @@
 //! cargo run --release --bin bench -- backtest
 //! cargo run --release --bin bench -- checks
 //! cargo run --release --bin bench -- listed
+//! cargo run --release --bin bench -- labels
 //! cargo run --release --bin bench -- commits
 //! cargo run --release --bin bench -- pool
 //! cargo run --release --bin bench -- absent
@@ -41,6 +42,7 @@ mod followers;
 mod group;
 mod growth;
 mod history;
+mod labels;
 mod listed;
 mod load;
 mod memory;
@@ -91,6 +93,8 @@ enum Command {
     Checks(checks::Options),
     /// Measure members without a follower: their sync, their checks beside the blackbox exporter, and their memory.
     Listed(listed::Options),
+    /// Measure an update of the labels of all members: its time, and its history beside that of an hour's rounds.
+    Labels(labels::Options),
     /// Measure commits per second of three supers: from clients of their API, of the log alone, and of signed claims.
     Commits(commits::Options),
     /// Measure reads of a large pool, whole and unchanged, beside nginx.
@@ -153,6 +157,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,
         Command::Listed(options) => listed::run(&options)?,
+        Command::Labels(options) => labels::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,

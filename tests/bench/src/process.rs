@@ -23,7 +23,7 @@ pub(crate) struct SuperProcess {
     /// Address of the API.
     pub(crate) rest: SocketAddr,
     /// Folder of the config and the data.
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 /// A settled round from the API.

@@ -53,4 +53,5 @@ mod settings;
 mod spot_checks;
 mod submissions;
 mod swaps;
+mod work;
 mod written_urls;

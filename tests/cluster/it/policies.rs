@@ -28,7 +28,7 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
     std::fs::write(site.folder.join("text.wasm"), "(component)").unwrap();
     std::fs::write(site.folder.join("empty.wasm"), "").unwrap();
     let clock =
-        r#"(component (import "wasi:clocks/monotonic-clock@0.2.0" (instance (export "now" (func (result u64))))))"#;
+        r#"(component (import "other:clocks/monotonic-clock@0.2.0" (instance (export "now" (func (result u64))))))"#;
     std::fs::write(site.folder.join("clock.wasm"), wat::parse_str(clock).unwrap()).unwrap();
 
     let always = |act: &str| format!("{{ act = \"{act}\", always = true }}");
@@ -38,7 +38,7 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
         ("short.wasm", "{}".to_string(), "section range"),
         ("text.wasm", "{}".to_string(), "not a WebAssembly file"),
         ("empty.wasm", "{}".to_string(), "the file is empty"),
-        ("clock.wasm", "{}".to_string(), "wasi:clocks/monotonic-clock"),
+        ("clock.wasm", "{}".to_string(), "other:clocks/monotonic-clock"),
         ("core.wasm", "{}".to_string(), "core module"),
         ("reward.wasm", "{}".to_string(), "reward"),
         ("builtin:ban-strikes", "{ warn = 9, suspend = 3 }".to_string(), "warn"),
@@ -157,7 +157,7 @@ fn policy_memory_is_kept_only_with_the_same_schema() {
     // have the same schema.
     expect_message(
         &policy_config(&misbehave(), "{ memory = 8, schema = \"a\", act = \"nothing\", always = true }"),
-        "preserved",
+        "takes over the memory",
     );
     expect_message(&config("b", "nothing"), "empty");
 }

@@ -31,9 +31,9 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         // Its hint names a key of the config, and no command.
         SuperDistant => return None,
         // These are about policies, config files, checks, history, credentials and notifications.
-        MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | ConfigNotApplied | ConfigNotLoaded
-        | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty | PoolOld
-        | HistoryShort | CertificateExpiring | TokenExpiring | ChangesLost => return None,
+        MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | PayStopped | ConfigNotApplied
+        | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty
+        | PoolOld | HistoryShort | CertificateExpiring | TokenExpiring | ChangesLost => return None,
     })
 }
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cluster::kit::{repository, run, run_err, run_ok};
+use cluster::kit::{repository, repository_file, run, run_err, run_ok};
 
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
@@ -85,6 +85,73 @@ fn check_in_rust_passes_its_cases() {
     assert!(done.status.success(), "{stderr}");
     let output = run_ok(folder.path(), &["policy", "test", "my-check/my-check.wasm"]);
     assert!(output.contains("all as expected"), "{output}");
+}
+
+/// The first code block of the reference that has this text.
+fn example(text: &str) -> String {
+    let page = fs::read_to_string(repository_file("plugins/reference.md")).unwrap();
+    let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(text)).unwrap();
+    block.split_once('\n').unwrap().1.into()
+}
+
+fn has_target(target: &str) -> bool {
+    let folder = Command::new("rustc").args(["--print", "target-libdir", "--target", target]).output().unwrap().stdout;
+    let exists = Path::new(String::from_utf8(folder).unwrap().trim()).exists();
+    if !exists {
+        test_support::skip(&format!("an example of the reference was not built: run rustup target add {target}"));
+    }
+    exists
+}
+
+#[test]
+fn the_example_with_memory_counts_answers() {
+    if !has_target("wasm32-unknown-unknown") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    run_ok(folder.path(), &["policy", "new", "streak", "--slot", "reward"]);
+    let project = folder.path().join("streak");
+    fs::write(project.join("src/lib.rs"), example("struct Streak")).unwrap();
+    let case = "[[case]]\nname = 'streaks'\nrounds = ['+++ x 2', '+-+', '+++']\nexpect.points = [10, 4, 10]";
+    fs::write(project.join("cases.toml"), case).unwrap();
+    run_ok(&project, &["policy", "build", ".", "--target-dir", env!("CARGO_TARGET_TMPDIR")]);
+    run_ok(&project, &["policy", "test", "streak.wasm"]);
+}
+
+#[test]
+fn the_recipe_without_an_sdk_gives_a_policy_whose_calls_of_wasi_fail() {
+    if !has_target("wasm32-wasip2") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let project = folder.path();
+    symlink(repository().join("wit"), project.join("wit")).unwrap();
+    fs::create_dir(project.join("src")).unwrap();
+    fs::write(project.join("Cargo.toml"), example("# Cargo.toml")).unwrap();
+    // The test must not depend on newer versions of libraries.
+    fs::copy(repository().join("Cargo.lock"), project.join("Cargo.lock")).unwrap();
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("plain");
+    fs::create_dir_all(&target).unwrap();
+    symlink(&target, project.join("target")).unwrap();
+    let commands = example("cargo build --release --target wasm32-wasip2");
+    let [_, build, check] = commands
+        .lines()
+        .map(|line| line.split(' ').skip(1).collect::<Vec<_>>())
+        .collect::<Vec<_>>()
+        .try_into()
+        .unwrap();
+    let compile = |source: &str| {
+        fs::write(project.join("src/lib.rs"), source).unwrap();
+        let done =
+            Command::new("cargo").args(&build).env("CARGO_TARGET_DIR", &target).current_dir(project).output().unwrap();
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    };
+    let source = example("struct Plain");
+    compile(&source);
+    assert!(run_ok(project, &check).contains("plain 1"));
+    compile(&source.replace("let tariff", "let _ = std::time::SystemTime::now(); let tariff"));
+    let (_, text) = run_err(project, &check);
+    assert!(text.contains("it called `wasi:clocks/wall-clock@"), "{text}");
 }
 
 #[test]

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use commands::failure::Failure;
+use commands::spreadsheet::{has_mail_address, key, whole_number};
 use kernel::base::plain;
 use kernel::members::labels::{LABELS, Labels, WEIGHT};
 
 use super::skipped::Reason;
 use super::{ColumnOptions, ReadingOptions, Record, Records};
-use crate::spreadsheet::whole_number;
 
 /// The value of an option that chooses no column.
 pub const NONE: &str = "none";
@@ -22,19 +22,6 @@ const SWITCH_KEYS: [&str; 2] = ["active", "enabled"];
 const OFF_VALUES: [&str; 6] = ["false", "f", "no", "n", "off", "0"];
 /// Most names in a message.
 const SHOWN_NAMES: usize = 20;
-
-/// A column's name as the key of a label: `Country Code` and `countryCode` give `country_code`.
-pub fn key(name: &str) -> String {
-    let (mut spaced, mut follows_lower_case) = (String::new(), false);
-    for c in name.chars() {
-        if c.is_uppercase() && follows_lower_case {
-            spaced.push(' ');
-        }
-        spaced.push(if c.is_alphanumeric() { c } else { ' ' });
-        follows_lower_case = c.is_lowercase();
-    }
-    spaced.to_lowercase().split_whitespace().collect::<Vec<_>>().join("_")
-}
 
 /// `None` if a column with this name cannot have the URLs. Of several columns, the one with the lowest rank has them.
 pub fn url_rank(name: &str, options: &ReadingOptions) -> Option<usize> {
@@ -221,11 +208,6 @@ fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
     } else {
         None
     }
-}
-
-fn has_mail_address(text: &str) -> bool {
-    let is_address = |(user, domain): (&str, &str)| !user.is_empty() && domain.contains('.');
-    text.split_whitespace().any(|word| word.split_once('@').is_some_and(is_address))
 }
 
 /// Whether a text is like `2027-01-31T22:00Z` or `31.01.2027 22:00`.

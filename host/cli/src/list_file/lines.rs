@@ -93,12 +93,12 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
             Err(_) if is_comment => {}
             Err(reason) => {
                 unreadable.push(number);
-                records.skipped.add(reason, number);
+                reason.skip(number, &mut records.skipped);
             }
             Ok(found) => {
                 with_urls += 1;
                 if is_comment && !options.include_commented {
-                    records.skipped.add(Reason::Commented, number);
+                    Reason::Commented.skip(number, &mut records.skipped);
                     continue;
                 }
                 if found.has_other_text() {

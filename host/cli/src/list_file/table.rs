@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 
 use commands::failure::Failure;
+use commands::spreadsheet::{SEPARATORS, key, split};
 
-use super::columns::{key, no_url_column, repeated_column, url_rank};
+use super::columns::{no_url_column, repeated_column, url_rank};
 use super::lines::{is_url, url_of_cell};
 use super::skipped::Reason;
 use super::{ReadingOptions, Record, Records};
-use crate::spreadsheet::{SEPARATORS, split};
 
 /// The header must be among this many lines, with at least one row. Titles and comments may precede it.
 const HEADER_LINES: usize = 200;
@@ -32,7 +32,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
     let mut rest = (1..).zip(lines.iter().copied());
     for (number, line) in rest.by_ref().take(header.at + 1) {
         if header.has_url(line) {
-            records.skipped.add(Reason::AboveHeader, number);
+            Reason::AboveHeader.skip(number, &mut records.skipped);
         }
     }
     while let Some((number, line)) = rest.next() {
@@ -54,7 +54,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Option<Records>, Fai
             continue;
         }
         if is_comment && !options.include_commented {
-            records.skipped.add(Reason::Commented, number);
+            Reason::Commented.skip(number, &mut records.skipped);
         } else {
             records.rows.push(header.record(number, cells));
         }

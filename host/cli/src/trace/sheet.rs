@@ -6,12 +6,12 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::TextStream;
+use commands::spreadsheet::{SEPARATORS, split};
 use config::input::{Limited, read_line};
 use csv::{ReaderBuilder, StringRecord};
 
 use super::nodes::MAX_NODES;
 use super::source::{self, ROW_BYTES};
-use crate::spreadsheet::{SEPARATORS, split};
 
 /// The header must be among this many lines. Titles and comments may precede it.
 const HEADER_LINES: usize = 50;

@@ -3,6 +3,7 @@
 use api::text::parse_time;
 use clap::ValueEnum;
 use commands::failure::Failure;
+use commands::spreadsheet::whole_number;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::Offset;
 use kernel::Settings;
@@ -11,7 +12,6 @@ use kernel::base::plain;
 use super::header::{TimeColumn, Unit};
 use super::quote;
 use super::sheet::Row;
-use crate::spreadsheet::whole_number;
 
 const TIME_HINT: &str = "write times as 2026-01-31 12:00:00, in UTC or with an offset, or as Unix time; a column that \
     counts needs a name such as `round`, `minute` or `hour`";

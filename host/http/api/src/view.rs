@@ -21,6 +21,7 @@ mod history;
 mod incident;
 mod inputs;
 mod keys;
+mod label_table;
 mod ledger;
 mod lists;
 mod node_detail;
@@ -78,6 +79,7 @@ pub use incident::IncidentView;
 pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswer, TariffView};
 use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
+pub use label_table::{LabelChangeView, LabelRowBody, LabelTableBody, LabelValue, LabelsSet};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use lists::{
     FirstOwnerBody, LabelsBody, ListChange, ListMembership, ListRowBody, ListSynced, ListView, Lists, SkippedRows,
@@ -121,7 +123,7 @@ use serde::Serialize;
 use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
-pub use staging::{DryRunView, RemovedView, StagedView, TrialView};
+pub use staging::{DryRunView, PolicyWarnings, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{

@@ -68,9 +68,17 @@ pub async fn schedule_change(
     reason: String,
     operation: Operation,
 ) -> Result<ChangeResponse<EffectiveFrom>, Problem> {
-    let reply = propose_operation(app, by, reason, operation).await?;
-    let Reply::From { round, memory_empty, strikes_reset } = reply else { return Err(unexpected_reply(&reply)) };
-    Ok(ChangeResponse(StatusCode::ACCEPTED, EffectiveFrom { round: round.0, memory_empty, strikes_reset }))
+    let answer = match propose_operation(app, by, reason, operation).await? {
+        Reply::From { round, memory_empty, strikes_reset } => {
+            EffectiveFrom { round: round.0, memory_empty, strikes_reset, cancelled: None }
+        }
+        Reply::Cancelled { policy, next } => {
+            let cancelled = policy.map(|policy| policy.to_string());
+            EffectiveFrom { round: next.0, memory_empty: 0, strikes_reset: 0, cancelled }
+        }
+        other => return Err(unexpected_reply(&other)),
+    };
+    Ok(ChangeResponse(StatusCode::ACCEPTED, answer))
 }
 
 pub fn require_text(field: &str, text: &str) -> Result<(), Problem> {

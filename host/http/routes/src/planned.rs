@@ -1,4 +1,5 @@
-//! Changes whose operation a super computes from the request and the state: a sync, and the return of a payout.
+//! Changes whose operation a super computes from the request and the state: a sync, a table of labels, and the
+//! return of a payout.
 //!
 //! A repeat finds another state, and would give another operation. So it is recognised by the request itself.
 

@@ -4,7 +4,7 @@ pub mod activation;
 pub mod approvals;
 pub mod shadow;
 pub mod stage;
-mod warnings;
+pub mod warnings;
 
 use api::problem::Problem;
 use api::view::PoliciesView;

@@ -84,10 +84,10 @@ pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
     *error != ParseIdError::WeakKey && (is_name || IdPrefix::parse(text).is_some())
 }
 
-type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
+pub type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
 
 /// The nodes that each text can mean. Anybody can choose a name, so a name never hides a key that begins with it.
-async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Problem> {
+pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Problem> {
     if texts.is_empty() {
         return Ok(Candidates::new());
     }

@@ -85,6 +85,16 @@ pub enum Reply {
         #[cbor(default)]
         strikes_reset: u64,
     },
+    /// A scheduled activation does not happen, and the active policy stays.
+    #[n(12)]
+    Cancelled {
+        /// The policy that was scheduled; `None` = the slot would have become neutral.
+        #[n(0)]
+        policy: Option<Digest>,
+        /// The round after the last settled one.
+        #[n(1)]
+        next: RoundId,
+    },
     /// Members or lines were changed.
     #[n(5)]
     Changed {

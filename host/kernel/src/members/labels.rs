@@ -3,6 +3,7 @@
 //! Load balancers read `weight`. Policies can read any label, so a change is guarded and recorded as that of a class is.
 
 mod items;
+pub mod table;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -17,7 +18,7 @@ pub use self::items::{items, normal_item};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
-use crate::policies::columns::Extra;
+use crate::policies::columns::{Extra, LabelColumn, NO_NUMBER};
 use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Rejection, Reply, Rule, State};
 
 /// Most labels that a member gets from its list, and most that operators give it.
@@ -62,6 +63,12 @@ impl fmt::Display for LabelError {
 
 impl core::error::Error for LabelError {}
 
+impl From<LabelError> for Rejection {
+    fn from(error: LabelError) -> Self {
+        Self::Malformed { what: format!("the labels: {error}") }
+    }
+}
+
 /// Checks the key of a label.
 pub fn check_key(key: &str) -> Result<(), LabelError> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
@@ -73,6 +80,11 @@ pub fn check_key(key: &str) -> Result<(), LabelError> {
 /// Reads the value of the label [`WEIGHT`].
 pub fn parse_weight(value: &str) -> Option<u32> {
     value.parse().ok().filter(|weight| *weight <= MAX_WEIGHT)
+}
+
+/// Reads a label as policies do: digits, with an optional sign.
+pub fn parse_number(value: &str) -> Option<i64> {
+    value.parse().ok().filter(|number| *number != NO_NUMBER)
 }
 
 /// A semicolon separates the filters of a query, so a list that is written with semicolons gets commas.
@@ -123,6 +135,16 @@ impl Labels {
     /// Tests that all supers of a cluster at this level accept these labels.
     pub(super) fn check_level(&self, level: FeatureLevel) -> Result<(), LabelError> {
         if !level.has(Rule::ZeroWeight) && self.has_zero_weight() { Err(LabelError::ZeroWeight) } else { Ok(()) }
+    }
+
+    /// These labels with some of them replaced, in a cluster at this level. An empty value removes a label.
+    fn with<'a>(
+        &'a self,
+        changes: impl Iterator<Item = (&'a str, &'a str)>,
+        level: FeatureLevel,
+    ) -> Result<Self, LabelError> {
+        let labels = Self::new(self.iter().chain(changes))?;
+        labels.check_level(level).map(|()| labels)
     }
 
     /// These labels, and as many of the others as there is room for.
@@ -203,6 +225,11 @@ impl Member {
         own.or_else(|| self.list_entry()?.labels.get(key))
     }
 
+    /// The labels that operators have given it.
+    fn own_labels(&self) -> Labels {
+        self.profile.labels.clone().unwrap_or_default()
+    }
+
     /// Whether it has the weight 0. It is then checked and paid as usual, but gets no traffic.
     pub fn is_drained(&self) -> bool {
         self.label(WEIGHT).and_then(parse_weight) == Some(0)
@@ -210,10 +237,14 @@ impl Member {
 }
 
 impl State {
-    /// The keys of the labels that an active, staged or previous policy reads.
-    pub(super) fn deciding_labels(&self) -> BTreeSet<String> {
+    /// The columns with labels that an active, staged or previous policy reads.
+    fn label_columns(&self) -> impl Iterator<Item = LabelColumn> {
         let columns = self.policies.values().flat_map(|row| row.description.columns());
-        columns.filter_map(|column| if let Extra::Label(label) = column { Some(label.key) } else { None }).collect()
+        columns.filter_map(|column| if let Extra::Label(label) = column { Some(label) } else { None })
+    }
+
+    pub(super) fn deciding_labels(&self) -> BTreeSet<String> {
+        self.label_columns().map(|column| column.key).collect()
     }
 
     /// Sets labels of a member. An empty value removes the label, so that the one of the member's list applies again.
@@ -224,19 +255,20 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let no_member = self.no_member(&node);
-        let member = self.members.get_mut(&node).ok_or(no_member)?;
-        let before = member.profile.labels.clone().unwrap_or_default();
-        let changes = changes.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let after = Labels::new(before.iter().chain(changes));
-        let after = after.and_then(|labels| labels.check_level(self.meta.level).map(|()| labels));
-        let after = after.map_err(|error| Rejection::Malformed { what: format!("the labels: {error}") })?;
+        let before = self.members.get(&node).ok_or_else(|| self.no_member(&node))?.own_labels();
+        let after = before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.meta.level)?;
         if after == before {
             return Ok(Reply::Changed { count: 0 });
         }
         decision.log_change(ChangeSubject::Labels(node), before.to_string(), after.to_string(), fx);
-        member.profile.labels = Some(after).filter(|labels| !labels.is_empty());
-        fx.store_profile(node, member);
+        self.store_labels(node, after, fx);
         Ok(Reply::Changed { count: 1 })
+    }
+
+    fn store_labels(&mut self, node: NodeId, labels: Labels, fx: &mut Effects) {
+        if let Some(member) = self.members.get_mut(&node) {
+            member.profile.labels = Some(labels).filter(|labels| !labels.is_empty());
+            fx.store_profile(node, member);
+        }
     }
 }

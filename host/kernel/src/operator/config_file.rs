@@ -138,7 +138,7 @@ pub struct UnappliedEdit {
     pub hold: Option<Hold>,
 }
 
-/// Why an edit is held: it may be an old copy of the file.
+/// Why an edit is held. In each case it may be an old copy of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hold {
     /// It returns to an earlier value, and too many other files have another one.
@@ -147,6 +147,8 @@ pub enum Hold {
     LaterDecision,
     /// It was made before the super could report its file, so its order among the decisions is unknown.
     UnknownAge,
+    /// The files of all supers have had it from their first reading, as on machines that replaced the earlier ones.
+    FirstFiles,
 }
 
 impl State {
@@ -163,7 +165,21 @@ impl State {
     /// The edits of all supers that have not applied, including those of a file that is not reported yet.
     pub fn unapplied_edits(&self, own: &FileReading) -> Vec<UnappliedEdit> {
         let files = self.files_with(own);
-        files.keys.iter().flat_map(|(key, history)| history.unapplied(key, &self.in_cluster(key))).collect()
+        let of_key = |(key, history): (&FileKey, &KeyHistory)| {
+            let edits = history.unapplied(key, &self.in_cluster(key));
+            if edits.is_empty() { self.ignored_value(key, history).into_iter().collect() } else { edits }
+        };
+        files.keys.iter().flat_map(of_key).collect()
+    }
+
+    /// A value on which the files of all supers agree, and which has never been an edit.
+    fn ignored_value(&self, key: &FileKey, history: &KeyHistory) -> Option<UnappliedEdit> {
+        let supers: Vec<NodeId> = self.meta.seats.iter().map(|row| row.holder.node).collect();
+        let entry = history.shared_first_entry(&supers)?;
+        // Before feature level 8, the state stored the value of only one file.
+        let has_applied = self.legacy_file_entry(key, entry).is_some_and(|before| before.written == entry.written);
+        let edit = UnappliedEdit { key: key.clone(), entry: entry.clone(), supers, hold: Some(Hold::FirstFiles) };
+        (!has_applied && !self.agrees_with_file(key, entry)).then_some(edit)
     }
 
     /// Whether a pending edit asks for this value.

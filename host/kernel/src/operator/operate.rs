@@ -41,6 +41,7 @@ impl State {
         let request = self.require_consent(&operate.operation, decision, fx)?;
         let reply = match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
+            Operation::AcceptMoves(Slot::Reward) if self.has(Rule::PayFlow) => Ok(self.accept_pause(decision, fx)),
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
             Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
@@ -67,6 +68,7 @@ impl State {
             Operation::SyncList(sync) => self.sync_list(sync, decision, fx),
             Operation::VerifyOwner { node, owner } => self.verify_owner(*node, *owner, decision, fx),
             Operation::SetLabels { node, labels } => self.set_labels(*node, labels, decision, fx),
+            Operation::SetLabelTable(table) => self.set_label_table(table, decision, fx),
             Operation::SetPage(change) => self.set_page(change, decision, fx),
             Operation::Expel(node) => self.expel(*node, decision, fx),
             Operation::AddOperator { name, role, digest, valid_ms } => {
@@ -144,6 +146,10 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let SlotRow { active, scheduled: before, .. } = self.slot(slot).row;
+        if let Some(scheduled) = self.cancellable(slot) {
+            decision.log(self.cancel(slot, scheduled, fx), fx);
+            return Ok(Reply::Cancelled { policy: scheduled.policy, next: self.meta.settled.next() });
+        }
         let reply = self.rollback(slot, decision.by, fx)?;
         if let Reply::From { round, .. } = reply
             && let Some(scheduled) = self.slot(slot).row.scheduled

@@ -148,6 +148,7 @@ impl Operation {
             Self::SetLabels { node, .. } => {
                 (Operator, Some(Labels(*node)), Enforced(Rule::Labels), Allowed, Kept, Nobody)
             }
+            Self::SetLabelTable(_) => (Operator, None, Enforced(Rule::Quantities), Allowed, Kept, Nobody),
             Self::SetPage(change) => (Operator, None, Enforced(change.rule()), Allowed, Kept, Nobody),
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
                 (Admin, None, Assumed(Rule::MemberRemoval), Allowed, Kept, Nobody)

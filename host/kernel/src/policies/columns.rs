@@ -27,7 +27,7 @@ mod labels;
 use extra::extra_column;
 pub use extra::{EXTRA, Extra, Observed, is_extra};
 pub use inputs::Inputs;
-pub use labels::Groups;
+pub use labels::{Groups, LabelColumn, NO_NUMBER};
 
 /// The inputs that only the policy of one slot gets: copies of its config, description, memory and extra columns.
 #[derive(Clone, Debug)]

@@ -1,5 +1,7 @@
 //! An operator's rollback. See `protocol.md#policy-changes`.
 //!
+//! It undoes one step: an activation that has not begun, or else the active policy.
+//!
 //! The policy that is rolled back becomes the previous one, so that an operator can activate it again with its memory.
 //! From feature level 5 on, only an activation brings it back: neither a second rollback nor an automatic one does.
 
@@ -39,8 +41,29 @@ impl SlotRow {
 }
 
 impl State {
-    /// Reactivates the previous policy. This replaces any scheduled activation, because a rollback is meant to end the
-    /// active policy. Without a policy to return to, the scheduled activation is cancelled.
+    /// The scheduled activation that a rollback would cancel. A scheduled rollback is none, so a repeat changes nothing.
+    pub fn cancellable(&self, slot: Slot) -> Option<ScheduledActivation> {
+        let row = &self.slot(slot).row;
+        let scheduled = row.scheduled.filter(|it| !it.is_rollback && self.has(Rule::OneStepRollback))?;
+        let is_rollback = |last: &LastRollback| {
+            scheduled.policy == Some(last.to)
+                && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
+        };
+        (!row.last_rollback.as_ref().is_some_and(is_rollback)).then_some(scheduled)
+    }
+
+    /// Drops the scheduled activation, and returns its line for the change log.
+    pub(crate) fn cancel(&mut self, slot: Slot, scheduled: ScheduledActivation, fx: &mut Effects) -> ChangeLogEntry {
+        let row = &mut self.slot_mut(slot).row;
+        row.scheduled = None;
+        let active = row.active;
+        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
+        self.cancellation(slot, scheduled, active)
+    }
+
+    /// Reactivates the previous policy. Below feature level 9, this replaces a scheduled activation, or cancels it if
+    /// there is no policy to return to.
     pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
         let row = &self.slot(slot).row;
         let (scheduled, active) = (row.scheduled, row.active);
@@ -76,7 +99,7 @@ impl State {
     /// Cancels the scheduled activation. Without one, the request repeats the last rollback, or is refused.
     fn roll_back_without_target(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
         let keeps_automatic = self.has(Rule::FinalRollbacks);
-        let row = &mut self.slot_mut(slot).row;
+        let row = &self.slot(slot).row;
         let Some(scheduled) = row.scheduled else {
             return row.completed_rollback().map(|last| last.reply.clone()).ok_or(Rejection::NothingToRollBack);
         };
@@ -84,11 +107,8 @@ impl State {
         if scheduled.is_rollback && keeps_automatic {
             return Ok(Reply::From { round: scheduled.round, memory_empty: 0, strikes_reset: 0 });
         }
-        row.scheduled = None;
-        let active = row.active;
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        fx.add_change(ChangeLogEntry { by: Some(by), ..self.cancellation(slot, scheduled, active) });
-        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
+        let line = self.cancel(slot, scheduled, fx);
+        fx.add_change(ChangeLogEntry { by: Some(by), ..line });
         Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
     }
 }

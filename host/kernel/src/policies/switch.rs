@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Memory;
+use super::{Memory, SlotState};
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
 use crate::{ClusterEvent, Digest, Effects, MemberNumber, PolicyEventKind, RoundId, RowWrite, Rule, State};
@@ -17,7 +17,37 @@ use crate::{ClusterEvent, Digest, Effects, MemberNumber, PolicyEventKind, RoundI
 /// Size of the strikes at the end of each row of saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
 
+crate::named_enum! {
+    /// The memory with which a policy begins when it becomes active.
+    pub enum IncomingMemory {
+        /// That of the policy which it replaces.
+        TakenOver = "taken_over",
+        /// Its own, as it was when it was replaced.
+        Restored = "restored",
+        Empty = "empty",
+    }
+}
+
 impl State {
+    /// The memory with which `policy` would begin in the slot; `None` if it has no memory.
+    pub fn incoming_memory(&self, slot: Slot, policy: Digest) -> Option<IncomingMemory> {
+        let bytes = self.policies.get(&policy)?.description.memory_bytes as usize;
+        (bytes > 0).then(|| match self.restores_memory(slot, Some(policy), bytes) {
+            _ if self.would_inherit(slot, policy) => IncomingMemory::TakenOver,
+            true => IncomingMemory::Restored,
+            false => IncomingMemory::Empty,
+        })
+    }
+
+    /// Whether the saved memory belongs to `policy`, which has `bytes` for each member.
+    fn restores_memory(&self, slot: Slot, policy: Option<Digest>, bytes: usize) -> bool {
+        let SlotState { row, saved_memory: saved, .. } = self.slot(slot);
+        // Memory that was saved at feature level 0 has no strikes.
+        let has_strikes = slot == Slot::Ban && self.has(Rule::StrikesPerPolicy);
+        let fits = saved.row_bytes == bytes || has_strikes && saved.row_bytes == bytes + STRIKES_BYTES;
+        policy.is_some() && row.previous == policy && fits
+    }
+
     /// Activates the scheduled policy if it is due. `next`: the round after the last settled one.
     pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, fx: &mut Effects) {
         let Some(scheduled) = self.slot(slot).row.scheduled.filter(|s| s.round <= next) else { return };
@@ -29,18 +59,14 @@ impl State {
         let (row, before) = (state.row.clone(), (state.memory.clone(), state.saved_memory.clone()));
         let from = row.active;
         if from != scheduled.policy {
-            let is_previous = scheduled.policy.is_some() && row.previous == scheduled.policy;
+            let restores = self.restores_memory(slot, scheduled.policy, bytes);
             if inherits_memory {
                 self.slot_mut(slot).saved_memory = Memory::default();
             } else if slot == Slot::Ban && self.has(Rule::StrikesPerPolicy) {
-                self.swap_memory(is_previous, bytes, fx);
+                self.swap_memory(restores, bytes, fx);
             } else {
                 let state = self.slot_mut(slot);
-                let next = if is_previous && state.saved_memory.row_bytes == bytes {
-                    core::mem::take(&mut state.saved_memory)
-                } else {
-                    Memory::new(bytes)
-                };
+                let next = if restores { core::mem::take(&mut state.saved_memory) } else { Memory::new(bytes) };
                 state.saved_memory = core::mem::replace(&mut state.memory, next);
             }
             if slot == Slot::Ban {
@@ -99,16 +125,14 @@ impl State {
         });
     }
 
-    /// Saves the memory and strikes of the active ban policy. If the next policy is the previous one, its own memory
-    /// and strikes are restored. Otherwise it starts with empty memory and no strikes. `bytes`: size of the next
+    /// Saves the memory and strikes of the active ban policy. With `restores`, the next policy gets its own memory
+    /// and strikes back. Otherwise it starts with empty memory and no strikes. `bytes`: size of the next
     /// policy's memory per member.
-    fn swap_memory(&mut self, is_previous: bool, bytes: usize, fx: &mut Effects) {
+    fn swap_memory(&mut self, restores: bool, bytes: usize, fx: &mut Effects) {
         let [_, ban, ..] = &mut self.slots;
         let (memory, saved) = (core::mem::take(&mut ban.memory), core::mem::take(&mut ban.saved_memory));
         let mut outgoing = Memory::new(memory.row_bytes + STRIKES_BYTES);
         let mut next = Memory::new(bytes);
-        // Memory that was saved at feature level 0 has no strikes.
-        let restores = is_previous && (saved.row_bytes == bytes || saved.row_bytes == bytes + STRIKES_BYTES);
         for member in self.members.values_mut() {
             let number = member.profile.number;
             let mut row = Vec::with_capacity(outgoing.row_bytes);

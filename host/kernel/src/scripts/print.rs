@@ -111,6 +111,7 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
             }
             text
         }
+        Ok(Reply::Cancelled { next, .. }) => format!("cancelled, the active policy decides round {next}"),
         Ok(Reply::Changed { count }) => format!("changed {count}"),
         Ok(Reply::Received { bytes }) => format!("received {bytes}"),
         Ok(Reply::Staged { memory_empty, .. }) => format!("staged, memory of {memory_empty} would start empty"),

@@ -61,6 +61,7 @@ impl State {
         self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
         self.drop_expired_permits();
         self.store_policy_usage(settle);
+        self.note_pay(&record);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, round, part.fault.as_ref(), fx);
         }

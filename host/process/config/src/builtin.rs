@@ -56,7 +56,7 @@ macro_rules! builtin {
 }
 
 /// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
-pub static ALL: [Builtin; 22] = [
+pub static ALL: [Builtin; 23] = [
     REWARD,
     builtin!(Reward, "reward-table"),
     builtin!(Reward, "tor-flags"),
@@ -64,6 +64,7 @@ pub static ALL: [Builtin; 22] = [
     builtin!(Reward, "ripe-atlas"),
     builtin!(Reward, "network-share"),
     builtin!(Reward, "owner-cap"),
+    builtin!(Reward, "work-share"),
     builtin!(Reward, "rpc-lag"),
     BAN,
     builtin!(Ban, "ban-uptime"),

@@ -190,6 +190,7 @@ impl Alerts {
                 suspect_rounds: decisions::suspect_rounds(state, causes),
                 unready_policies: decisions::unready_policies(state, self.node),
                 failing_policies: decisions::failing_policies(state),
+                stopped_pay: decisions::stopped_pay(state),
                 refused_members: self.refused_members.alert(state),
                 forgeries: SuperForgeries::of_all(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),

@@ -12,7 +12,7 @@ use store::Store;
 
 use crate::cluster::{BenchCluster, DefaultPolicies, founder, join};
 
-pub(super) const ROUND_MS: u64 = 60_000;
+pub(crate) const ROUND_MS: u64 = 60_000;
 /// In each round, one in this many members is absent.
 const ABSENCE_RARITY: u64 = 50;
 /// In each round, a longer outage begins for one in this many members.
@@ -24,7 +24,7 @@ const UPTIME_SECONDS: u64 = 30 * 86_400;
 
 /// The `data` that members send with their pongs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum PongData {
+pub(crate) enum PongData {
     Uptime,
     Zero,
 }
@@ -37,8 +37,8 @@ struct Member {
     down_until: RoundId,
 }
 
-pub(super) struct Network {
-    pub(super) cluster: BenchCluster,
+pub(crate) struct Network {
+    pub(crate) cluster: BenchCluster,
     supers: [NodeKey; 3],
     /// By member number.
     members: Vec<Member>,
@@ -49,7 +49,7 @@ pub(super) struct Network {
 }
 
 impl Network {
-    pub(super) fn new(
+    pub(crate) fn new(
         store: Store,
         members: u32,
         policies: &DefaultPolicies,
@@ -75,7 +75,7 @@ impl Network {
     }
 
     /// Observes, merges, decides and applies the next round. Members return when their bans are over.
-    pub(super) fn settle(&mut self, policies: &DefaultPolicies) -> Result<()> {
+    pub(crate) fn settle(&mut self, policies: &DefaultPolicies) -> Result<()> {
         let meta = &self.cluster.state.meta;
         let open = OpenRound { round: meta.settled.next(), term: meta.term, base: self.base.0 };
         let partials = self.observe(open);

@@ -6,8 +6,12 @@ export function configure() {}
 export function about(about) {
   const labels = [Extra.hasLabel('country', 'NZ'), Extra.sameLabel('country')];
   for (const name of [...labels, Extra.OWNER, Extra.AWAY_MS, Extra.RESPONSE_US, Extra.LISTED]) about.column(name);
+  about.column(Extra.number('bytes'));
 }
 
 export function payOne(round, row) {
-  return { points: round.extra.reduce((points, { values }) => 10 * points + values[row.index], 0), reason: 0 };
+  const digits = round.extra.map(({ values }) => values[row.index]);
+  const bytes = digits.pop();
+  digits.push(bytes === Extra.NO_NUMBER ? 9 : bytes / 1e9);
+  return { points: digits.reduce((points, digit) => 10 * points + digit, 0), reason: 0 };
 }

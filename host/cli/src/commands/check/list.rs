@@ -67,7 +67,7 @@ impl ListCheck {
             let fits = |check: &&policy::Admitted| endpoint.fits(check.description.transport.unwrap_or(transport));
             match checks.get(self.component_for(&endpoint)).filter(fits) {
                 Some(check) => targets.push(Target { line, endpoint, transport, check }),
-                None => skipped.add_other("other_protocol", "the check is for another protocol than the URL", line),
+                None => skipped.add("other_protocol", "the check is for another protocol than the URL", line),
             }
         }
         if targets.is_empty() {

@@ -4,19 +4,21 @@ use std::time::Duration;
 
 use api::problem::Code;
 use api::request::ActivateBody;
-use api::view::{AlertCode, EffectiveFrom, PoliciesView, Status};
+use api::view::{AlertCode, EffectiveFrom, PoliciesView, PolicyView, PolicyWarnings, StagedView, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
 use commands::text::{note, sentences};
 use http::Method;
 use kernel::checks::CheckMode;
+use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
 use serde_json::{Value, json};
-use supernode::policy_manager::describe_memory_reset;
+use supernode::policy_manager::describe_handover;
 
 use super::approvals::{signers_line, with_approve_hint};
 use super::change::diff_lines;
@@ -24,6 +26,7 @@ use super::find_policy::find_policy;
 use super::readiness::Progress;
 use super::stage::policies_of_slot;
 use super::units::{rounds_for, settled_round};
+use crate::commands::author::check::warnings_text;
 
 /// How long a swap waits for all nodes. After that, a node that is down must not delay it.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -33,6 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The earliest round is two after the last settled one, or later if guardrails.notice_rounds requires more notice. A
 /// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
 /// them must have signed the policy, also in an emergency.
+///
+/// The super first tries the policy. If it would fail, pay nobody or exclude most nodes, the command warns and asks.
 ///
 /// `pingward policy stage --activate` stages and activates in one command.
 #[derive(Debug, Args)]
@@ -46,6 +51,8 @@ pub struct Activate {
     #[command(flatten)]
     options: ActivationOptions,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -53,6 +60,7 @@ impl Activate {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let (slot, digest) = find_policy(&api, &self.digest).await?;
+        confirm_swap(&api, slot, &digest, self.confirm).await?;
         let Activation { answer, summary, details } = self.options.activate(&api, slot, &digest).await?;
         self.connection.output.print(&answer, |_| sentences(&(summary + &details)))
     }
@@ -86,7 +94,14 @@ pub struct Activation {
 
 impl ActivationOptions {
     /// Activates a policy that was just staged, once the cluster accepts it.
-    pub async fn activate_when_ready(&self, api: &ApiClient, slot: Slot, digest: &str) -> Result<Activation, Failure> {
+    pub async fn activate_when_ready(
+        &self,
+        api: &ApiClient,
+        slot: Slot,
+        staged: &StagedView,
+        confirm: ConfirmOptions,
+    ) -> Result<Activation, Failure> {
+        let digest = staged.digest.as_str();
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let row = policies.slots.get(slot);
         // Another activation would clear the policy's faults. It is needed only to cancel another change.
@@ -97,6 +112,7 @@ impl ActivationOptions {
             let summary = format!("nothing changed: {digest} is already active in the {slot} slot");
             return Ok(Activation { answer: json!({ "round": null }), summary, details: String::new() });
         }
+        ask_after(&staged.warnings, confirm)?;
         let mut progress = Progress::new(api, slot, digest);
         progress.wait_at_most(if self.emergency { Duration::ZERO } else { PATIENCE }).await?;
         let activation = loop {
@@ -130,8 +146,8 @@ impl ActivationOptions {
         let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
         let answer = sent.map_err(|failure| with_approve_hint(failure, slot, digest))?;
         let from: EffectiveFrom = decode(&answer)?;
-        let effect = mode.map_or_else(|| memory_text(&from), Into::into);
-        let summary = format!("{digest} decides the {slot} slot from round {} on; {effect}", from.round);
+        let effect = mode.map_or_else(|| handover_text(policy, &from), |mode| format!("; {mode}"));
+        let summary = format!("{digest} decides the {slot} slot from round {} on{effect}", from.round);
         Ok(Activation { answer, summary, details: details.unwrap_or_default() })
     }
 }
@@ -143,9 +159,25 @@ async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
     Ok(status.group.iter().flat_map(|group| &group.alerts).any(|alert| codes.contains(&&*alert.code)))
 }
 
-/// How an activation affects memory and strikes, from the counts in an answer.
-pub fn memory_text(answer: &EffectiveFrom) -> String {
-    describe_memory_reset(answer.memory_empty, answer.strikes_reset)
+/// Lets the super try a stored policy, and asks if it warns.
+pub async fn confirm_swap(api: &ApiClient, slot: Slot, digest: &str, confirm: ConfirmOptions) -> Result<(), Failure> {
+    // A super of an earlier release lacks the route, and a failed trial must not block an urgent change.
+    let tried = api.read::<PolicyWarnings>(&format!("/v1/policies/{slot}/warnings?digest={digest}")).await;
+    let warnings = tried.unwrap_or_default().warnings;
+    if !warnings.is_empty() {
+        note(warnings_text(&warnings).trim_end());
+    }
+    ask_after(&warnings, confirm)
+}
+
+fn ask_after(warnings: &[String], confirm: ConfirmOptions) -> Result<(), Failure> {
+    if warnings.is_empty() { Ok(()) } else { confirm.ask("Activate the policy despite the warning?") }
+}
+
+/// The memory and strikes with which a policy begins, after a semicolon; empty if there is nothing to say.
+pub fn handover_text(policy: Option<&PolicyView>, answer: &EffectiveFrom) -> String {
+    let memory = policy.and_then(|policy| IncomingMemory::parse(policy.incoming_memory.as_deref()?));
+    describe_handover(memory, answer.strikes_reset).map(|text| format!("; {text}")).unwrap_or_default()
 }
 
 /// What an active check does in the cluster's mode; `None` if the mode cannot be read.

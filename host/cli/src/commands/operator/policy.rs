@@ -8,6 +8,7 @@ use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
@@ -16,9 +17,8 @@ use http::Method;
 use kernel::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
-use supernode::policy_manager::describe_memory_reset;
 
-use super::activate::Activate;
+use super::activate::{Activate, confirm_swap, handover_text};
 use super::approvals::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use super::approvers::Approvers;
 use super::change::diff_lines;
@@ -174,10 +174,12 @@ fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
     }
 }
 
-/// Apply the suspensions and bans that are paused in a slot
+/// Apply the bans that are paused, or confirm that the pay is meant to pause
 ///
 /// When a policy suspends or bans more nodes than the guardrails allow over time, its further suspensions and bans are
 /// paused. This command confirms that the policy is right. To reject them, use `pingward policy rollback`.
+///
+/// In the reward slot, it ends the alert `pay_stopped` until the next pay.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy accept ban --reason \"they are really gone\"")]
@@ -196,16 +198,19 @@ impl AcceptPolicy {
     pub async fn run(self) -> Result<(), Failure> {
         let body = Reason { reason: self.reason };
         let route = format!("/v1/policies/{}/accept", self.slot);
-        let message =
-            |_: &IgnoredAny| format!("accepted: the {} policy's decisions apply from the next settlement", self.slot);
+        let message = |_: &IgnoredAny| match self.slot {
+            Slot::Reward => "accepted: until the next pay, no alert says that the pay has stopped".into(),
+            slot => format!("accepted: the {slot} policy's decisions apply from the next settlement"),
+        };
         self.connection.send_change(&self.connection.operator_api()?, (Method::POST, &route), &body, message).await
     }
 }
 
-/// Return to the previous policy of a slot
+/// Undo the last change of a slot's policy
 ///
-/// A second rollback changes nothing. To bring back a policy that was rolled back, use `pingward policy activate`.
-/// If the cluster has approvers, the previous policy needs their approval too.
+/// If an activation is only scheduled, it is cancelled, and the active policy stays. Otherwise the previous policy
+/// returns, and a further rollback changes nothing. To bring back a policy that was rolled back, use
+/// `pingward policy activate`. If the cluster has approvers, the previous policy needs their approval too.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy rollback ban --reason \"it bans every node\"")]
@@ -217,6 +222,8 @@ pub struct Rollback {
     #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
     reason: String,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -227,6 +234,9 @@ impl Rollback {
         let api = self.connection.operator_api()?;
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let before = policies.slots.get(self.slot);
+        if let Some(previous) = rollback_target(before).filter(|_| before.scheduled.is_none()) {
+            confirm_swap(&api, self.slot, &previous.digest, self.confirm).await?;
+        }
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
         let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
@@ -239,27 +249,34 @@ impl Rollback {
     }
 }
 
+fn rollback_target(slot: &SlotView) -> Option<&PolicyView> {
+    slot.previous.as_ref().filter(|_| !slot.rolled_back)
+}
+
 /// Describes the effect of a rollback. `before` is the slot before the request.
 fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> String {
     let name = |policy: Option<&PolicyView>| {
         policy.map_or_else(|| "no policy".to_owned(), |policy| format!("{} ({})", field(&policy.name), policy.digest))
     };
     let (round, active, previous) = (answer.round, name(before.active.as_ref()), name(before.previous.as_ref()));
-    let has_target = before.previous.is_some() && !before.rolled_back;
+    let target = rollback_target(before);
     match &before.scheduled {
         Some(next) if next.returned => {
             format!("an automatic rollback is scheduled: {} decides from round {round} on", name(next.policy.as_ref()))
         }
-        _ if has_target => {
-            let is_reset = answer.memory_empty > 0 || answer.strikes_reset > 0;
-            let memory = describe_memory_reset(answer.memory_empty, answer.strikes_reset);
-            let memory = if is_reset { format!("; {memory}") } else { String::new() };
-            let changes = before.previous.as_ref().map(|policy| diff_lines(&policy.diff)).unwrap_or_default();
-            let signers = signers_line(before.previous.as_ref().and_then(|policy| policy.approvals.as_ref()));
+        Some(next) if answer.cancelled.is_some() || target.is_none() => {
+            let further = target.map(|_| format!("\nanother rollback would return to {previous}")).unwrap_or_default();
+            format!("cancelled the activation of {}; {active} stays active{further}", name(next.policy.as_ref()))
+        }
+        None if let Some(digest) = &answer.cancelled => {
+            format!("cancelled the activation of {}, which was just scheduled; {active} stays active", field(digest))
+        }
+        _ if let Some(target) = target => {
+            let (memory, changes) = (handover_text(Some(target), answer), diff_lines(&target.diff));
+            let signers = signers_line(target.approvals.as_ref());
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
         }
-        Some(next) => format!("cancelled the activation of {}; {active} stays active", name(next.policy.as_ref())),
-        None => format!(
+        _ => format!(
             "nothing changed: {previous} was rolled back already, and {active} decides from round {round} on; \
              `pingward policy activate` brings a policy back"
         ),
@@ -305,14 +322,22 @@ ban: staged policy cc: approved by alice, bob
     fn a_rollback_names_the_policy_and_a_second_one_says_that_nothing_changed() {
         let policy =
             |name: &str| Some(PolicyView { digest: "d".into(), name: Some(name.into()), ..PolicyView::default() });
-        let answer = EffectiveFrom { round: 9, memory_empty: 0, strikes_reset: 0 };
+        let answer = EffectiveFrom { round: 9, memory_empty: 0, strikes_reset: 0, cancelled: None };
         let first = SlotView { active: policy("new"), previous: policy("old"), ..SlotView::default() };
         assert_eq!(
             rollback_text(Slot::Ban, &first, &answer),
             "the previous ban policy decides from round 9 on: old (d)"
         );
-        let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer });
-        assert!(restarted.contains("old (d); memory is preserved; strikes of 2 nodes start at 0"), "{restarted}");
+        let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer.clone() });
+        assert!(restarted.contains("old (d); strikes of 2 nodes start at 0"), "{restarted}");
+        let (digest, emergency) = (Some("d".to_owned()), false);
+        let next =
+            ScheduledView { digest, policy: policy("next"), round: 99, returned: false, emergency, cancellable: true };
+        let waiting = SlotView { scheduled: Some(next), ..first.clone() };
+        assert_eq!(
+            rollback_text(Slot::Ban, &waiting, &EffectiveFrom { cancelled: Some("d".into()), ..answer.clone() }),
+            "cancelled the activation of next (d); new (d) stays active\nanother rollback would return to old (d)"
+        );
         let second = SlotView { active: policy("old"), previous: policy("new"), rolled_back: true, ..first };
         assert!(rollback_text(Slot::Ban, &second, &answer).starts_with("nothing changed: new (d) was rolled back"));
     }
@@ -355,6 +380,7 @@ ban: staged policy cc: approved by alice, bob
                 round: 9,
                 returned: false,
                 emergency: false,
+                cancellable: true,
             }),
             faults: vec![SlotFault { round: 8, kind: Some("trap".into()), message: Some("it fell".into()) }],
             faults_total: 2,

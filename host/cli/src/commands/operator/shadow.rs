@@ -11,8 +11,9 @@ use http::Method;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
 
-use super::activate::memory_text;
+use super::activate::handover_text;
 use super::find_policy::find_policy;
+use super::stage::policies_of_slot;
 
 /// Run a staged policy beside the active one, without effect, and compare their decisions
 ///
@@ -63,13 +64,15 @@ impl ShadowPolicy {
             (Err(_), false) => {
                 let (slot, digest) = find_policy(&api, &self.what).await?;
                 require_round_slot(slot)?;
+                let policies = api.read("/v1/policies").await?;
+                let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
                 let body = ShadowBody { digest: Some(digest.clone()), reason: self.reason };
                 let message = |answer: &EffectiveFrom| {
                     let from = field(&answer.round);
                     format!(
-                        "{digest} runs beside the active {slot} policy from round {from} on, without effect; {}\n\
+                        "{digest} runs beside the active {slot} policy from round {from} on, without effect{}\n\
                          `pingward policy shadow {slot}` shows where its decisions differ",
-                        memory_text(answer)
+                        handover_text(policy, answer)
                     )
                 };
                 self.connection

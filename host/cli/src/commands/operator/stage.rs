@@ -7,15 +7,17 @@ use api::view::{Difference, DryRunView, PoliciesView, PolicyView, StagedView, to
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
+use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{Columns, field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::{CANDIDATES, COMPILE_S};
 use kernel::checks::secret::PLACEHOLDER;
+use kernel::policies::IncomingMemory;
 use kernel::policies::decide::Slot;
 use serde_json::Value;
-use supernode::policy_manager::describe_memory_reset;
+use supernode::policy_manager::describe_handover;
 
 use super::activate::ActivationOptions;
 use super::approvals::{approve_command, current_approvals, signers_line, signers_text};
@@ -58,11 +60,13 @@ pub struct Stage {
     /// Wait until every super has compiled the policy, or has failed to; for a signing policy, every validator too
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
-    /// Wait until enough nodes are ready, and activate this policy; if it is active already, nothing changes
+    /// Wait until enough nodes are ready, and activate this policy; after a warning, ask first. If it is active already, nothing changes
     #[arg(long, conflicts_with = "dry_run")]
     activate: bool,
     #[command(flatten)]
     activation: ActivationOptions,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
     /// The same as --config
     #[arg(long, value_name = "FILE", hide = true)]
     node_config: Option<PathBuf>,
@@ -120,7 +124,7 @@ impl Stage {
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| dry_run_text(self.slot, answer));
         }
-        self.finish(&api, answer).await
+        Box::pin(self.finish(&api, answer)).await
     }
 
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
@@ -138,7 +142,7 @@ impl Stage {
         if !self.activate {
             return Ok(());
         }
-        let activation = self.activation.activate_when_ready(api, self.slot, &staged.digest).await;
+        let activation = self.activation.activate_when_ready(api, self.slot, &staged, self.confirm).await;
         let activation = activation.map_err(|failure| failure.with("digest", staged.digest))?;
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);
@@ -175,13 +179,15 @@ fn staged_text(answer: &StagedView) -> String {
     let mut rows = vec![
         ("staged", format!("{} {} for the {} slot", field(&answer.name), field(&answer.version), field(&answer.slot))),
         ("digest", field(&answer.digest)),
-        (
-            "memory",
-            format!("{} if it is activated now", describe_memory_reset(answer.memory_empty, answer.strikes_reset)),
-        ),
-        ("ready", format!("{ready} of {supers}{others}")),
     ];
-    rows.retain(|(name, _)| *name != "memory" || answer.slot != Slot::Check.name());
+    let memory = answer.incoming_memory.as_deref().and_then(IncomingMemory::parse);
+    let handover = describe_handover(memory, answer.strikes_reset);
+    rows.extend(
+        handover.map(|text| {
+            (if memory.is_some() { "memory" } else { "strikes" }, format!("if it is activated now, {text}"))
+        }),
+    );
+    rows.push(("ready", format!("{ready} of {supers}{others}")));
     rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
     let removed = answer.removed.as_ref().map(|removed| {
         format!(

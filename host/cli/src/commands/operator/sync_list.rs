@@ -125,7 +125,7 @@ impl SyncList {
         for group in &synced.skipped {
             // The reader has counted the unreadable rows, which come last.
             for row in group.rows.iter().map(|row| *row as usize).filter(|row| *row < file.rows.len()) {
-                skipped.add_other(&group.reason, &group.text, file.line(row));
+                skipped.add(&group.reason, &group.text, file.line(row));
             }
         }
         if let Some(fields) = json.as_object_mut() {

@@ -1,5 +1,8 @@
 //! `pingward nodes set`: changes what an operator has assigned to a node.
 
+mod file;
+mod table;
+
 use std::collections::BTreeMap;
 
 use api::request::{ClassBody, EndpointBody, Reason};
@@ -10,6 +13,8 @@ use kernel::checks::service::{Endpoint, ServiceError};
 use kernel::members::labels::{LabelFilter, Labels};
 use serde::de::IgnoredAny;
 
+use self::file::LabelFile;
+use self::table::TableOptions;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::resolve;
@@ -22,6 +27,9 @@ use crate::options::values::{reason, server_name};
 /// belongs to the node's owner.
 ///
 /// Labels are public, and filter the pool and the list of nodes. They override those of the node's list.
+///
+/// --from sets the labels of many nodes in one decision, for example the bytes that each has served. The command shows
+/// the changes, and asks first. If a row is skipped, the other rows apply, and the exit code is 1.
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),
@@ -30,11 +38,18 @@ use crate::options::values::{reason, server_name};
   pingward nodes set follower-1 --label country=DE --label weight=10
   pingward nodes set follower-1 --remove-label weight
   pingward nodes set follower-1 --endpoint https://mirror.example.org/debian
-  pingward nodes set follower-1 --endpoint none"
+  pingward nodes set follower-1 --endpoint none
+  pingward nodes set --from work.csv --remove-others --yes
+
+Example of a CSV file:
+  node,bytes,stake
+  follower-1,6000000000,1000
+  8a88e3dd,2000000000,"
 )]
 pub struct SetNode {
     /// The node's key, at least 8 digits of it, or its name
-    node: String,
+    #[arg(required_unless_present = "from")]
+    node: Option<String>,
     /// The new class
     #[arg(long, value_name = "N", group = "change", conflicts_with = "endpoint")]
     class: Option<u32>,
@@ -50,6 +65,8 @@ pub struct SetNode {
     /// Remove a label that was set with --label; repeatable
     #[arg(long = "remove-label", value_name = "KEY", group = "change", conflicts_with_all = ["class", "endpoint"])]
     removed_labels: Vec<String>,
+    #[command(flatten)]
+    table: TableOptions,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
@@ -93,7 +110,11 @@ fn label_changes(
 
 impl SetNode {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let Self { node, class, endpoint, endpoint_name, labels, removed_labels, reason, connection } = self;
+        let Self { node, class, endpoint, endpoint_name, labels, removed_labels, table, reason, connection } = self;
+        if let Some(file) = &table.from {
+            return table.run(LabelFile::read(file)?, reason, &connection).await;
+        }
+        let node = node.unwrap_or_default();
         let labels = label_changes(labels, removed_labels)?;
         if endpoint_name.is_some() && matches!(endpoint, Some(Approval::Withdrawn)) {
             return Err(Failure::usage("--endpoint none takes no --endpoint-name", "leave it out"));

@@ -62,6 +62,7 @@ alert_codes! {
     MovesHeld = "moves_held", Cluster;
     PolicyCannotRun = "policy_cannot_run", Cluster;
     PolicyFailing = "policy_failing", Cluster;
+    PayStopped = "pay_stopped", Cluster;
     PolicyUnapproved = "policy_unapproved", Cluster;
     ConfigNotApplied = "config_not_applied", Cluster;
     ConfigNotLoaded = "config_not_loaded", EachSuper;

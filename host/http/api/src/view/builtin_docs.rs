@@ -151,7 +151,7 @@ static STANDARD: [Docs; 9] = [
                     "rules",
                     r#"[{"points":10}]"#,
                     "list of 1 to 32 rules. Each has `points`, and can ask for `class`, `labels` (a table of keys \
-                     and values), `max_rtt` (such as 50ms), \
+                     and values), `min_labels` (a table of keys and lowest numbers), `max_rtt` (such as 50ms), \
                      `standing` (good, warned or probation), `min_age` (such as 7d), and a check's \
                      `min_value` and `max_value`",
                 )
@@ -188,7 +188,7 @@ pub(super) fn of(name: &str, component: &Digest) -> Option<&'static Docs> {
 }
 
 /// The components of builtins in earlier releases. The name alone would not do: a changed copy can have the same one.
-const EARLIER_VERSIONS: [&str; 8] = [
+const EARLIER_VERSIONS: [&str; 9] = [
     "sha256:194124be623b4d0c07894304119126d85e0574c8df2053ec991771fd744801c8", // ban-strikes
     "sha256:7e43765529a1efc6c3e4d6843ac592c078a7a46adb4cacf06a4aa895f74f81be", // ban-uptime
     "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07", // check-http
@@ -196,6 +196,7 @@ const EARLIER_VERSIONS: [&str; 8] = [
     "sha256:bac0f1255e11e3627113c5b20d1f261e3671e5e6bb542fec9b9ce7fc069194ed", // check-http
     "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86", // check-ntp
     "sha256:c1159f3df65a27aa0560918796539ac1e1079b72a9d258644ce89a5f58d78828", // reward-table
+    "sha256:c1e811daec6f8174aa39c581611b6d2854e9e42eb2f2af3c843ecadfb14d1679", // reward-table
     "sha256:5bee77786b14a13382506025428be772a49f2f57a1c21af8258112872f23e77b", // solana-tvc
 ];
 

@@ -20,6 +20,9 @@ pub struct EffectiveFrom {
     /// left them.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub strikes_reset: u64,
+    /// The digest of the scheduled policy that a rollback has cancelled; the active one stays. Absent otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancelled: Option<String>,
 }
 
 /// The result of a change.

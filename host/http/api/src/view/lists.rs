@@ -174,11 +174,12 @@ pub struct ListChange {
     pub url: String,
 }
 
-/// The rows that a sync skips for one reason.
+/// The rows that are skipped for one reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SkippedRows {
     /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
-    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled` or `retired`.
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled` or `retired`. A table of labels has
+    /// `unknown_node`, `ambiguous_name`, `repeated_node`, `bad_label` and `no_number`.
     pub reason: Cow<'static, str>,
     /// The reason in words.
     pub text: String,
@@ -190,11 +191,11 @@ pub struct SkippedRows {
 
 impl SkippedRows {
     /// Groups rows by their reasons.
-    pub fn all_of(skipped: &[(usize, Skip)]) -> Vec<Self> {
-        let mut groups = BTreeMap::<Skip, Vec<u64>>::new();
-        skipped.iter().for_each(|(at, skip)| groups.entry(*skip).or_default().push(*at as u64));
-        let view = |(skip, rows): (Skip, Vec<u64>)| Self {
-            reason: skip.code().into(),
+    pub fn all_of<S: Ord + ToString>(skipped: &[(usize, S)], code: impl Fn(&S) -> &'static str) -> Vec<Self> {
+        let mut groups = BTreeMap::<&S, Vec<u64>>::new();
+        skipped.iter().for_each(|(at, skip)| groups.entry(skip).or_default().push(*at as u64));
+        let view = |(skip, rows): (&S, Vec<u64>)| Self {
+            reason: code(skip).into(),
             text: skip.to_string(),
             count: rows.len() as u64,
             rows,
@@ -215,7 +216,7 @@ impl ListSynced {
         Self {
             dry_run: true,
             changes: changes.collect(),
-            skipped: SkippedRows::all_of(&plan.skipped),
+            skipped: SkippedRows::all_of(&plan.skipped, |skip: &Skip| skip.code()),
             not_updated: plan.not_updated.clone(),
             ..Self::of_summary(&plan.list, &plan.summary())
         }

@@ -128,6 +128,9 @@ pub struct PolicyView {
     pub memory_bytes: u32,
     /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
     pub memory_schema: Option<String>,
+    /// The memory with which it would begin if it replaced the active policy now: `taken_over` from that policy,
+    /// `restored` as it left it, or `empty`. Null for the active policy, and for one without memory.
+    pub incoming_memory: Option<Cow<'static, str>>,
     /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
     pub transport: Option<Cow<'static, str>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
@@ -305,6 +308,10 @@ pub struct ScheduledView {
     pub returned: bool,
     /// Whether it was activated without the notice period of the settings.
     pub emergency: bool,
+    /// Whether a rollback would only cancel this change, and keep the active policy.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub cancellable: bool,
 }
 
 impl SlotView {
@@ -335,6 +342,7 @@ impl SlotView {
                 round: scheduled.round.0,
                 returned: scheduled.is_rollback,
                 emergency: scheduled.emergency,
+                cancellable: state.cancellable(slot).is_some(),
             }),
             faults: row.faults.iter().map(|round| SlotFault::of(slot, *round, rounds)).collect(),
             failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, rounds)).collect(),
@@ -355,6 +363,10 @@ impl PolicyView {
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
+            incoming_memory: state
+                .incoming_memory(row.slot, *digest)
+                .filter(|_| place != PolicyState::Active)
+                .map(|memory| memory.name().into()),
             transport: row.description.transport.map(|transport| transport.name().into()),
             state: place.name().into(),
             builtin: state.slot(row.slot).row.builtin == Some(*digest),

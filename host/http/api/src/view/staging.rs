@@ -26,7 +26,10 @@ pub struct StagedView {
     pub memory_bytes: u32,
     /// Name of the memory's format. Memory survives a switch between policies with the same schema and size.
     pub memory_schema: Option<String>,
-    /// Number of members whose policy memory would start empty if the policy were activated now; 0 if memory is kept.
+    /// The memory with which it would begin if it were activated now: `taken_over` from the active policy, `restored` as
+    /// it left it, or `empty`. Null if it has no memory.
+    pub incoming_memory: Option<Cow<'static, str>>,
+    /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
     /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
     #[serde(default)]
@@ -50,6 +53,13 @@ pub struct StagedView {
     /// last round. It is staged anyway.
     #[serde(default)]
     #[schema(required = true)]
+    pub warnings: Vec<String>,
+}
+
+/// The result of trying a stored policy.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct PolicyWarnings {
+    /// What to know before its activation, as in the answer to its upload.
     pub warnings: Vec<String>,
 }
 

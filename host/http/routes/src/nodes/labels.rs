@@ -1,11 +1,17 @@
-//! The labels of a member, and the filter by labels in a query.
+//! The labels of members, and the filter by labels in a query.
 
-use api::problem::Problem;
-use api::view::{Changed, LabelsBody};
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::{Changed, LabelRowBody, LabelTableBody, LabelsBody, LabelsSet};
 use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::State as Cluster;
 use kernel::members::Member;
+use kernel::members::labels::table::LabelRow;
 use kernel::members::labels::{LABELS, LabelFilter};
-use kernel::{NodeId, Operation};
+use kernel::members::list::is_member_name;
+use kernel::{NodeId, Operation, Reply, Rule};
 use rest::input::JsonBody;
 use serde::Deserialize;
 
@@ -13,7 +19,12 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::apply_change;
 use crate::path::PathParam;
+use crate::planned::PlannedChange;
 use crate::response::ChangeResponse;
+use crate::short_ids::{Candidates, candidates};
+
+/// Maximum bytes of a table: 250,000 rows with a key and a number.
+const TABLE_BYTES: usize = 32 << 20;
 
 /// The parameter `label`: filters that must all match, separated by semicolons.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -51,4 +62,70 @@ pub async fn set_labels(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let labels = body.labels.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect();
     apply_change(&app, by.about_members(vec![node]), body.reason, Operation::SetLabels { node, labels }).await
+}
+
+/// Sets labels of many members in one decision.
+///
+/// It suits a job that reports work or stakes, which policies read as numbers. Members without a row keep their labels,
+/// unless `remove_others` is set. The change log gets one line.
+#[utoipa::path(put, path = "/v1/labels", tag = "operator", request_body = LabelTableBody,
+    responses((status = 200, body = LabelsSet), (status = 412, description = "changed")))]
+pub async fn set_label_table(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    JsonBody(body): JsonBody<LabelTableBody, TABLE_BYTES>,
+) -> Result<ChangeResponse<LabelsSet>, Problem> {
+    app.require(Rule::Quantities).await?;
+    let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
+    // The copy is cheap, and the plan then holds no lock.
+    let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
+    let (named, shared) = (candidates(&app, body.rows.iter().map(node_text).collect()).await?, Arc::clone(&change));
+    let (mut answer, operations) =
+        app.capacity.lists.run(app.capacity_timeout(), move || plan(&body, &named, &shared, &state)).await??;
+    if let Some(Reply::Changed { count }) = change.propose(&app, operations).await? {
+        answer.changed = count;
+    }
+    Ok(ChangeResponse(StatusCode::OK, answer))
+}
+
+/// Names are in lower case, but spreadsheet programs capitalise words.
+fn node_text(row: &LabelRowBody) -> String {
+    let (text, lower) = (row.node.trim(), row.node.trim().to_lowercase());
+    if is_member_name(&lower) { lower } else { text.into() }
+}
+
+/// The answer, and the operation that makes it true.
+fn plan(
+    body: &LabelTableBody,
+    named: &Candidates,
+    change: &PlannedChange,
+    state: &Cluster,
+) -> Result<(LabelsSet, Vec<Operation>), Problem> {
+    state.check_reason(&body.reason)?;
+    let row = |row: &LabelRowBody| LabelRow {
+        nodes: named.get(&node_text(row)).cloned().unwrap_or_default(),
+        labels: row
+            .labels
+            .iter()
+            .map(|(key, it)| (key.clone(), it.as_ref().map(String::from).unwrap_or_default()))
+            .collect(),
+    };
+    let plan = state.plan_labels(&body.rows.iter().map(row).collect::<Vec<_>>(), body.remove_others)?;
+    let (table, answer) = (plan.table(), LabelsSet::of(&plan, state));
+    if let Some(Reply::Changed { count }) = change.first_reply(state)? {
+        let unchanged = (answer.unchanged + answer.changed).saturating_sub(count);
+        return Ok((
+            LabelsSet { repeated: true, changed: count, unchanged, changes: Vec::new(), ..answer },
+            Vec::new(),
+        ));
+    }
+    let answer = LabelsSet { dry_run: body.dry_run, preview_digest: table.digest().to_string(), ..answer };
+    if body.dry_run || table.rows.is_empty() {
+        return Ok((answer, Vec::new()));
+    }
+    if body.preview_digest.as_ref().is_some_and(|digest| *digest != answer.preview_digest) {
+        let detail = "members or their labels have changed since the preview; no label was set";
+        return Err(Problem::new(Code::Changed, detail).hint("repeat the command, and check its new preview"));
+    }
+    Ok((answer, vec![Operation::SetLabelTable(Box::new(table))]))
 }

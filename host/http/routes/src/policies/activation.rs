@@ -72,11 +72,12 @@ pub struct SlotAccepted {
     pub slot: &'static str,
 }
 
-/// Accepts the paused moves of a policy.
+/// Accepts the paused moves of the ban policy, or that the reward policy pays nothing.
 ///
-/// They take effect with the next settlement. Earlier moves then do not count towards the limit over time.
+/// The moves take effect with the next settlement. Earlier moves then do not count towards the limit over time. In the
+/// reward slot, this ends the alert `pay_stopped` until the next pay.
 #[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
-    params(("slot" = String, Path, description = "`ban`: only this slot has moves")),
+    params(("slot" = String, Path, description = "`ban` or `reward`")),
     responses((status = 200, body = SlotAccepted)))]
 pub async fn accept_policy(
     by: ChangeAuthor,
@@ -89,9 +90,9 @@ pub async fn accept_policy(
     Ok(ChangeResponse(StatusCode::OK, SlotAccepted { slot: slot.name() }))
 }
 
-/// Reverts to the previous policy, or cancels a scheduled one.
+/// Undoes one step: cancels a scheduled activation, or else reverts to the previous policy.
 ///
-/// A second rollback gets the answer of the first. Only an activation brings back a policy that was rolled back.
+/// After a return to the previous policy, a further rollback gets the same answer. Only an activation brings back a policy that was rolled back.
 #[utoipa::path(post, path = "/v1/policies/{slot}/rollback", tag = "operator", request_body = Reason,
     params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`")),
     responses((status = 202, body = EffectiveFrom), (status = 409, description = "nothing_to_roll_back, not_approved")))]

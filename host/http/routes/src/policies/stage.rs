@@ -131,6 +131,7 @@ async fn stage_policy(
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
+            incoming_memory: state.incoming_memory(slot, staged.policy).map(|memory| memory.name().into()),
             memory_empty: staged.memory_empty,
             strikes_reset: staged.strikes_reset,
             removed: staged

@@ -2,19 +2,55 @@
 
 use std::sync::Arc;
 
-use api::problem::Problem;
+use api::problem::{Code, Problem};
+use api::view::PolicyWarnings;
+use axum::extract::State;
 use kernel::Digest;
 use kernel::policies::decide::Slot;
 use kernel::replay::rehearsal::{Concern, Rehearsal};
 use policy::{TRIAL_TIME, Trial};
 use rest::capacity::blocking;
+use rest::input::QueryParams;
 use rest::store_failed;
+use serde::Deserialize;
 use store::{Store, StoreError};
 use supernode::group::Group;
 use supernode::round_keys::RoundKeys;
+use utoipa::IntoParams;
 
 use crate::App;
-use crate::response::Freshness;
+use crate::path::PathParam;
+use crate::response::{Freshness, ReadResponse};
+use crate::short_ids::{Origin, find_policy};
+
+/// The policy to try.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct WarningsQuery {
+    /// Digest of a staged or previous policy, or at least 8 digits of it.
+    pub digest: String,
+}
+
+/// Tries a stored policy again, with the cluster as it is now.
+///
+/// The answer warns if the policy would fail, pay nobody, or exclude most nodes. Nothing changes.
+#[utoipa::path(get, path = "/v1/policies/{slot}/warnings", tag = "operator",
+    params(("slot" = String, Path, description = "`reward`, `ban`, `signing` or `check`"), WarningsQuery),
+    responses((status = 200, body = PolicyWarnings)))]
+pub async fn warnings(
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    QueryParams(query): QueryParams<WarningsQuery>,
+) -> Result<ReadResponse<PolicyWarnings>, Problem> {
+    let digest = find_policy(&app, Origin::Query("digest"), &query.digest).await?;
+    let config = app.read(Freshness::LOCAL, move |state| {
+        state.policies.get(&digest).filter(|row| row.slot == slot).map(|row| row.config.clone())
+    });
+    let config = config.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))?;
+    let warnings = of_staged(&app, slot, digest, &config).await?;
+    app.read(Freshness::LOCAL, move |_| PolicyWarnings { warnings }).await
+}
 
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
 pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<Vec<String>, Problem> {

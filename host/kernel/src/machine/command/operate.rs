@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 use super::Super;
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
+use crate::members::labels::table::LabelTable;
 use crate::members::list::apply::ListSync;
 use crate::members::list::sync::ListChange;
 use crate::operator::config_file::FileReading;
@@ -125,7 +126,8 @@ pub enum Operation {
     /// one, and not with the last trusted one.
     #[n(0)]
     AcceptRound,
-    /// Resets a slot's count of moves, so that moves that wait for approval can take effect.
+    /// Resets a slot's count of moves, so that moves that wait for approval can take effect. In the reward slot,
+    /// it confirms that the pay is meant to pause.
     #[n(1)]
     AcceptMoves(#[n(0)] Slot),
     /// Bans a member for a number of rounds after the last settled one.
@@ -179,7 +181,7 @@ pub enum Operation {
         #[n(2)]
         round: Option<RoundId>,
     },
-    /// Reactivates the previous policy. If there is none, cancels the scheduled activation.
+    /// Cancels the scheduled activation, or else reactivates the previous policy.
     #[n(9)]
     Rollback(#[n(0)] Slot),
     /// Marks a staged policy as the slot's builtin: the last fallback of an automatic rollback.
@@ -435,6 +437,9 @@ pub enum Operation {
         #[n(1)]
         labels: Vec<(String, String)>,
     },
+    /// Sets labels of many members.
+    #[n(142)]
+    SetLabelTable(#[n(0)] Box<LabelTable>),
     /// Changes the texts of the first page.
     #[n(111)]
     SetPage(#[n(0)] Box<PageChange>),

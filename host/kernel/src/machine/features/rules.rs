@@ -318,6 +318,14 @@ rules! {
     RaftIncarnation = 9,
     /// After a restore, the validators of the surviving files return, and the other supers if the operator keeps them.
     ReturningNodes = 9,
+    /// Policies can read a label as a number, and one decision sets a [`table`](crate::members::labels::table) of labels.
+    Quantities = 9,
+    /// A rollback cancels a scheduled activation, and then keeps the active policy.
+    OneStepRollback = 9,
+    /// The state knows how long the [`pay`](crate::settlement::pay_flow) has paused.
+    PayFlow = 9,
+    /// A policy can import WASI, whose functions all fail.
+    WasiImports = 9,
 }
 
 #[cfg(test)]

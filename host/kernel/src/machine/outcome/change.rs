@@ -1,6 +1,7 @@
 //! The rows of the change log. Like all rows of history, `apply` writes them and never reads them.
 
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
@@ -179,6 +180,17 @@ pub enum ChangeSubject {
     FirstOwner(#[n(0)] NodeId),
     #[n(34)]
     Labels(#[n(0)] NodeId),
+    /// One decision changed the labels with these keys for a number of members.
+    #[n(42)]
+    LabelTable {
+        #[n(0)]
+        keys: Vec<String>,
+        #[n(1)]
+        members: u64,
+    },
+    /// An operator confirmed that the reward policy is meant to pay nothing for now.
+    #[n(43)]
+    PayPause,
     /// The text of the first page with this name.
     #[n(35)]
     Page(#[n(0)] String),
@@ -253,6 +265,8 @@ impl fmt::Display for ChangeSubject {
             Self::List(name) => write!(f, "list {name}"),
             Self::FirstOwner(node) => write!(f, "owner of {node}"),
             Self::Labels(node) => write!(f, "labels of {node}"),
+            Self::LabelTable { keys, members } => write!(f, "labels {} of members ({members})", keys.join(", ")),
+            Self::PayPause => f.write_str("pause of the pay"),
             Self::Page(name) => write!(f, "page {name}"),
             Self::RestoreConfirmed => f.write_str("restore confirmed"),
             Self::Restore => f.write_str("cluster restored from a backup"),

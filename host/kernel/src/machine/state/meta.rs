@@ -18,6 +18,7 @@ use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::decide::Tariff;
 use crate::records::order::Counters;
 use crate::round::SeatRow;
+use crate::settlement::pay_flow::PayFlow;
 use crate::signed::forgery::Forgery;
 use crate::supers::permits::Permit;
 use crate::supers::restore::RestoreHistory;
@@ -220,4 +221,7 @@ pub struct PolicyUsage {
     /// The reward policy that last asked for points; `None` below feature level 8.
     #[n(4)]
     pub paying_policy: Option<Digest>,
+    /// `None` below feature level 9.
+    #[n(5)]
+    pub pay_flow: Option<PayFlow>,
 }

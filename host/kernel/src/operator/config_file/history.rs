@@ -201,6 +201,13 @@ impl KeyHistory {
         edits
     }
 
+    /// The entry that the files of all these supers have, if its value is in no version.
+    pub fn shared_first_entry(&self, supers: &[NodeId]) -> Option<&FileEntry> {
+        let entry = |node| self.copies.get(node).map(|copy| &copy.entry);
+        let first = entry(supers.first()?).filter(|first| !self.knows(&first.written))?;
+        supers.iter().all(|node| entry(node).is_some_and(|it| it.written == first.written)).then_some(first)
+    }
+
     fn hold(&self, copy: &FileCopy, cluster: &InCluster) -> Option<Hold> {
         let written = &copy.entry.written;
         let is_held_return = written == self.latest() && *written != self.accepted;

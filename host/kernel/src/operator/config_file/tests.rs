@@ -140,6 +140,10 @@ impl Group {
         state.policies[&state.slot(Slot::Reward).row.target().unwrap()].config.parse().unwrap()
     }
 
+    fn active(&self) -> u64 {
+        self.world.state.active(Slot::Reward).unwrap().1.config.parse().unwrap()
+    }
+
     fn is_unapplied(&self, number: u64) -> bool {
         let policy = FileValue::Policy(self.policy(number).digest());
         self.world.state.unapplied_edits(&self.reading(0)).iter().any(|edit| edit.entry.effective == policy)
@@ -248,9 +252,37 @@ fn the_first_file_after_a_lost_disk_a_join_or_a_restore_is_no_edit() {
         Restore { genesis: Genesis([99; 16]), founder: super_of(0), now_ms: START_MS, level: FeatureLevel::NEWEST };
     group.world.apply(Command::Restore(Box::new(restore))).reply.unwrap();
     group.edit(0, 4);
-    assert_eq!(group.outcome(), (8, vec![]));
+    assert_eq!(group.outcome(), (8, vec![Some(Hold::FirstFiles)]));
     group.edit(0, 5);
     assert_eq!(group.outcome(), (5, vec![]));
+}
+
+#[test]
+fn a_value_that_only_the_first_files_of_all_supers_have_is_reported() {
+    let mut group = Group::new(3);
+    for at in 0..3 {
+        assert_eq!(group.outcome(), (1, vec![]));
+        group.report(at, 7, true);
+    }
+    assert_eq!(group.outcome(), (1, vec![Some(Hold::FirstFiles)]));
+    group.command(7);
+    assert_eq!(group.outcome(), (7, vec![]));
+    group.command(9);
+    assert_eq!(group.outcome(), (9, vec![]), "the cluster has had the value of the files");
+}
+
+#[test]
+fn a_rollback_cancels_an_edit_that_has_not_begun_and_the_next_one_returns_further() {
+    let mut group = Group::new(1);
+    group.settle(2, None);
+    group.command(2);
+    group.settle(2, None);
+    group.edit(0, 3);
+    for number in [2, 1, 1] {
+        assert!(group.roll_back());
+        group.edit(0, 3);
+        assert_eq!(group.outcome(), (number, vec![]));
+    }
 }
 
 #[test]
@@ -309,14 +341,15 @@ fn the_history_is_bounded_and_a_deletion_stays_a_return() {
 /// A person commits files, which reach each super in order, but late and with gaps.
 #[test]
 fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
+    let mut cancellations = 0;
     for (seed, size) in (0..seeds(3, 24, 24)).zip([1, 3, 5].into_iter().cycle()) {
         let (mut random, mut group) = (Random::new(seed), Group::new(size));
         let (mut commits, mut reached, mut asked, mut steps) = (vec![1], vec![0; size], 1, Vec::new());
-        let mut overruled = None;
+        let (mut overruled, mut has_unbegun_change) = (None, false);
         for step in 0..40 {
             let (at, before, last) = (random.index(size), group.target(), commits.len() - 1);
             let number = if random.below(4) == 0 { 10 + step } else { 1 + random.below(3) };
-            let kind = random.below(8);
+            let (kind, active) = (random.below(8), group.active());
             match kind {
                 0 | 1 if number != commits[last] => {
                     // The same super gets each commit first, so that it sees every one as a change.
@@ -334,7 +367,12 @@ fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
                     group.command(number);
                     (asked, overruled) = (number, Some(commits[last]));
                 }
-                3 if group.roll_back() => (asked, overruled) = (group.target(), Some(commits[last])),
+                3 if group.roll_back() => {
+                    // Only a change that had not begun is undone.
+                    assert!(!has_unbegun_change || group.target() == active, "seed {seed}: {steps:?}");
+                    cancellations += u32::from(has_unbegun_change);
+                    (asked, overruled) = (group.target(), Some(commits[last]));
+                }
                 4 => group.settle(2, None),
                 _ => {
                     reached[at] += random.index(commits.len() - reached[at]);
@@ -345,9 +383,14 @@ fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
             if kind != 2 && kind != 3 && target != before {
                 overruled = None;
             }
+            has_unbegun_change = match kind {
+                3 | 4 => false,
+                _ => has_unbegun_change || target != before,
+            };
             steps.push((kind, group.files.clone(), target));
             assert!(target == asked || target == before && group.is_unapplied(asked), "seed {seed}: {steps:?}");
         }
         group.world.check_consistency();
     }
+    assert!(cancellations > 0, "no rollback has met a change that had not begun");
 }

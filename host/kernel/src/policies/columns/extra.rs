@@ -11,7 +11,7 @@ use crate::{Rule, Seat, State};
 
 /// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
 /// other column is rejected at admission.
-pub const EXTRA: [(&str, &str); 14] = [
+pub const EXTRA: [(&str, &str); 15] = [
     ("observer.N.presence", "presence that the super on seat N observed: 0 down, 1 up, 2 unknown"),
     ("observer.N.rtt-us", "lowest round trip that the super on seat N measured, µs; 0 = none"),
     ("check.result", "merged result of the checks: 0 failed, 1 passed, 2 unknown"),
@@ -26,6 +26,7 @@ pub const EXTRA: [(&str, &str); 14] = [
     ("member.away-ms", "time for which the member was switched off since it first joined, ms"),
     ("label.KEY", "the same number for members with the same value of that label; 0 = none"),
     ("label.KEY=VALUES", "1 if the label has one of the values; each further list after a `;` gets the next bit"),
+    ("number.KEY", "that label as a whole number; the lowest 64-bit number if it is missing or unreadable"),
 ];
 
 /// An extra column.
@@ -69,6 +70,7 @@ impl Extra {
     /// The rule without which no policy may request the column, because some supers could not fill it.
     pub(crate) const fn rule(&self) -> Rule {
         match self {
+            Self::Label(column) if column.is_number() => Rule::Quantities,
             Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => Rule::MemberColumns,
             Self::Observed(_) | Self::Listed => Rule::Original,
         }

@@ -4,18 +4,29 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::members::labels::{LabelFilter, check_key, items, normal_item};
+use crate::members::labels::{LabelFilter, check_key, items, normal_item, parse_number};
 
 /// The bit operations of JavaScript reach this far.
 const FILTERS: usize = 32;
 const NAME_BYTES: usize = 4_096;
 
-/// The column `label.KEY`, or `label.KEY=VALUES;VALUES;…`.
+/// The value in the column `number.KEY` if the label is missing, or is no whole number.
+pub const NO_NUMBER: i64 = i64::MIN;
+
+/// The column `number.KEY`, `label.KEY`, or `label.KEY=VALUES;VALUES;…`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelColumn {
     pub key: String,
-    /// One for each bit. Without any, the column groups the members by their value.
-    filters: Vec<LabelFilter>,
+    content: Content,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Content {
+    Number,
+    /// The same number for members with the same value.
+    Group,
+    /// One bit for each filter.
+    Matches(Vec<LabelFilter>),
 }
 
 impl LabelColumn {
@@ -23,32 +34,46 @@ impl LabelColumn {
         if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
             return None;
         }
-        let request = name.strip_prefix("label.")?;
-        let (key, lists) = match request.split_once('=') {
-            Some((key, lists)) => (key, lists.split(';').collect()),
-            None => (request, Vec::new()),
+        let (key, content) = match name.split_once('.')? {
+            ("number", key) => (key, Content::Number),
+            ("label", request) => match request.split_once('=') {
+                Some((key, lists)) => (key, Content::Matches(filters(key, lists)?)),
+                None => (request, Content::Group),
+            },
+            _ => return None,
         };
-        if check_key(key).is_err() || lists.len() > FILTERS || lists.iter().any(|list| items(list).next().is_none()) {
-            return None;
-        }
-        let filters = lists.into_iter().map(|list| LabelFilter { key: key.into(), value: list.into() }).collect();
-        Some(Self { key: key.into(), filters })
+        check_key(key).ok().map(|()| Self { key: key.into(), content })
+    }
+
+    pub const fn is_number(&self) -> bool {
+        matches!(self.content, Content::Number)
     }
 
     /// The column for members that have these values of the label.
     pub fn values(&self, labels: &[Option<&str>]) -> Vec<i64> {
-        // Many members share a value, so each one is compared only once.
-        let mut known = BTreeMap::new();
-        let mut groups = Groups::default();
-        let mut number_of = |value: &str| {
-            if self.filters.is_empty() {
-                return groups.number_of(items(value).map(normal_item).collect::<BTreeSet<_>>());
+        match &self.content {
+            Content::Number => labels.iter().map(|label| label.and_then(parse_number).unwrap_or(NO_NUMBER)).collect(),
+            Content::Group => {
+                let mut groups = Groups::default();
+                by_value(labels, |value| groups.number_of(items(value).map(normal_item).collect::<BTreeSet<_>>()))
             }
-            self.filters.iter().enumerate().map(|(bit, filter)| i64::from(filter.matches_value(value)) << bit).sum()
-        };
-        let cell = |label: &Option<_>| label.map_or(0, |value| *known.entry(value).or_insert_with(|| number_of(value)));
-        labels.iter().map(cell).collect()
+            Content::Matches(filters) => by_value(labels, |value| {
+                filters.iter().enumerate().map(|(bit, filter)| i64::from(filter.matches_value(value)) << bit).sum()
+            }),
+        }
     }
+}
+
+fn filters(key: &str, lists: &str) -> Option<Vec<LabelFilter>> {
+    let filter = |list: &str| items(list).next().map(|_| LabelFilter { key: key.into(), value: list.into() });
+    lists.split(';').map(filter).collect::<Option<Vec<_>>>().filter(|filters| filters.len() <= FILTERS)
+}
+
+/// Many members share a value, so each one is examined only once. A missing label gives 0.
+fn by_value(labels: &[Option<&str>], mut number_of: impl FnMut(&str) -> i64) -> Vec<i64> {
+    let mut known = BTreeMap::new();
+    let cell = |label: &Option<_>| label.map_or(0, |value| *known.entry(value).or_insert_with(|| number_of(value)));
+    labels.iter().map(cell).collect()
 }
 
 /// Numbers values from 1, in the order in which they first occur.
@@ -79,6 +104,16 @@ mod tests {
         assert_eq!(values("label.country=NZ"), [1, 1, 0, 0, 1, 1]);
         assert_eq!(values("label.country=de,au;NZ"), [2, 3, 0, 1, 2, 3]);
         assert_eq!(values("label.country"), [1, 2, 0, 3, 1, 2]);
+    }
+
+    #[test]
+    fn a_number_has_64_bits_and_a_missing_one_is_not_0() {
+        let column = LabelColumn::parse("number.bytes").unwrap();
+        let numbers = ["0", "-7", "6000000000", "9223372036854775807"].map(Some);
+        assert_eq!(column.values(&numbers), [0, -7, 6_000_000_000, i64::MAX]);
+        let others = [None, Some("1.5"), Some("1,000"), Some("6 GB"), Some("9223372036854775808")];
+        assert_eq!(column.values(&others), [NO_NUMBER; 5]);
+        assert_eq!(["number.", "number.a=1"].map(LabelColumn::parse), [None, None]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::columns::hash_bytes;
 use super::{Column, Description, Members, Slot};
 use crate::base::hasher::Hasher;
+use crate::policies::columns::{LabelColumn, NO_NUMBER};
 use crate::{Digest, RoundId};
 
 /// The round to decide, as policies see it.
@@ -119,14 +120,17 @@ pub fn sample(description: &Description) -> (RoundInput, Members, Vec<u8>) {
         class: column(&|i| i % 2).into_iter().map(|v| v as u32).collect(),
         group: column(&|i| i / 4).into_iter().map(|v| v as u32).collect(),
         flags: column(&|i| i % 8).into_iter().map(|v| v as u32).collect(),
-        extra: description
-            .extra
-            .iter()
-            .map(|name| Column { name: name.to_string(), values: vec![0; population as usize] })
-            .collect(),
+        extra: description.extra.iter().map(|name| sample_column(name, population as usize)).collect(),
     };
     let memory = vec![0; population as usize * description.memory_bytes as usize];
     (round, members, memory)
+}
+
+/// Numbers are missing, 1, 0 and 1,000 in turn. All other columns are 0.
+fn sample_column(name: &str, population: usize) -> Column {
+    let is_number = LabelColumn::parse(name).is_some_and(|column| column.is_number());
+    let values = if is_number { [NO_NUMBER, 1, 0, 1_000] } else { [0; 4] };
+    Column { name: name.to_string(), values: values.into_iter().cycle().take(population).collect() }
 }
 
 #[cfg(test)]

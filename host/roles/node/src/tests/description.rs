@@ -235,7 +235,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         (Place::Field("ServiceView" | "PoolEntryView"), "path") | (Place::Field("ChangeView"), "author") => {
             return None;
         }
-        (Place::Field("Digests"), "check") => DIGEST,
+        (Place::Field("Digests"), "check") | (Place::Field("From"), "cancelled") => DIGEST,
         (Place::Field("ClaimPayload" | "TransferPayload"), "to") => KEY,
         (Place::Field(_), "node" | "nodes" | "author" | "keyid" | "leader" | "validator" | "collector" | "seed") => KEY,
         (

@@ -1,8 +1,10 @@
-//! Alerts about rounds that are settled without a decision: long series of suspect rounds, and policies that fail.
+//! Alerts about rounds that are settled without a decision: long series of suspect rounds, policies that fail, and pay
+//! that has stopped.
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
 use api::view::{Alert, AlertCode, FailureView};
+use kernel::base::format::pluralize;
 use kernel::policies::decide::Slot;
 use kernel::round::cause;
 use kernel::round::facts::Observation;
@@ -124,6 +126,35 @@ impl FailingPolicy {
     }
 }
 
+/// Pay that used to flow, and has stopped although nodes are up.
+#[derive(Clone, Debug)]
+pub struct StoppedPay {
+    rounds: u64,
+    members: usize,
+    /// The name of the active reward policy.
+    policy: Option<String>,
+}
+
+pub(super) fn stopped_pay(state: &State) -> Option<StoppedPay> {
+    let (rounds, members) = state.stopped_pay()?;
+    let policy = state.active(Slot::Reward).map(|(_, row)| row.description.name.clone());
+    Some(StoppedPay { rounds, members, policy })
+}
+
+impl StoppedPay {
+    fn alert(&self) -> Alert {
+        let cause = self
+            .policy
+            .as_ref()
+            .map_or_else(|| "there is no reward policy".into(), |name| format!("the reward policy is {name}"));
+        let (rounds, nodes) = (self.rounds, pluralize(&self.members, "node is", "nodes are"));
+        let summary = format!("no points were paid for {rounds} rounds, although {nodes} up; {cause}");
+        let hint = "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward \
+                    policy rollback reward`. If the pause is intended, run `pingward policy accept reward`";
+        AlertCode::PayStopped.alert(summary, hint)
+    }
+}
+
 impl Health {
     pub(super) fn decision_alerts(&self) -> Vec<Alert> {
         let suspect = self.suspect_rounds.map(|SuspectRounds { count, hint }| {
@@ -136,7 +167,12 @@ impl Health {
             AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"))
         });
         let failing = self.failing_policies.iter().map(FailingPolicy::alert);
-        suspect.into_iter().chain(unready).chain(failing).collect()
+        suspect
+            .into_iter()
+            .chain(unready)
+            .chain(failing)
+            .chain(self.stopped_pay.iter().map(StoppedPay::alert))
+            .collect()
     }
 }
 

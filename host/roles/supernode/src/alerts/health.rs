@@ -11,7 +11,7 @@ use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
-use super::decisions::{FailingPolicy, SuspectRounds, UnreadyPolicy};
+use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
 use super::{ALERT_DELAY, history};
 use crate::checks::health::CheckHealth;
@@ -64,6 +64,7 @@ pub struct Health {
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.
     pub failing_policies: Vec<FailingPolicy>,
+    pub stopped_pay: Option<StoppedPay>,
     pub config_files: FileAlerts,
     /// Each super with a seat, and the forged commands that it has proposed.
     pub forgeries: Vec<SuperForgeries>,

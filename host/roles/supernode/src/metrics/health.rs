@@ -82,6 +82,8 @@ impl Health {
             failing.get_or_create(&[("slot", slot.name())]).set(is_failing.into());
         }
         series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
+        let help = "1 while nodes are up, and the pay that used to flow has stopped";
+        series.add_gauge("pay_stopped", help, Some(u32::from(self.stopped_pay.is_some())));
         let unapproved = Family::<Label, Gauge>::default();
         for slot in Slot::ALL {
             let is_waiting = self.config_files.waiting.iter().any(|policy| policy.slot == slot);

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::staging::digest_of;
-use super::{PolicyError, PolicyManager, ProposalResult, describe_memory_reset, describe_rejection, ignore_retryable};
+use super::{PolicyError, PolicyManager, ProposalResult, describe_handover, describe_rejection, ignore_retryable};
 
 /// The config file as this process has last loaded it.
 pub(super) struct LoadedFile {
@@ -308,7 +308,7 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
         // The log of the start names the policies of a new cluster.
         ProposalResult::Scheduled(s) if s.first_round.0 == 1 => {}
         ProposalResult::Scheduled(s) => {
-            let memory = describe_memory_reset(s.memory_empty, s.strikes_reset);
+            let memory = describe_handover(s.memory, s.strikes_reset);
             tracing::info!(
                 slot, component, policy = %s.policy, name = s.name, from = s.first_round.0, memory,
                 "policy scheduled"

@@ -103,6 +103,10 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
         (Some(Hold::UnknownAge), _) => {
             ("it was made before all supers were upgraded, or before this one voted".into(), confirm)
         }
+        (Some(Hold::FirstFiles), _) => (
+            "the cluster has never had it, and the file with which a super joins or restores is no edit".into(),
+            confirm,
+        ),
         (None, FileKey::Setting(_)) => why_settings_wait(state),
         (None, FileKey::Policy(_)) if edit.entry.effective == FileValue::Absent => {
             ("a check has no default, so it still runs".into(), format!("put the section back, or run `{command}`"))
@@ -130,6 +134,7 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
         // A new cluster gets the default of a section that its file never had.
         (FileValue::Absent, FileKey::Policy(slot)) if state.slot(*slot).row.target().is_none() => "default",
         (FileValue::Absent, _) => "deletion",
+        _ if edit.hold == Some(Hold::FirstFiles) => "value",
         _ => "edit",
     };
     FileProblem {

@@ -109,12 +109,13 @@ impl PolicyManager {
             let row = state.policies.get(&policy);
             row.map(|row| format!("{} {}", row.description.name, row.description.version)).unwrap_or_default()
         });
+        let memory = group.read(|state| state.incoming_memory(slot, policy));
         let operation = Operation::Activate { slot, policy, round: None };
         let reply = self.operate(change.by, &change.source.component.to_string(), operation).await?;
-        let Reply::From { round: first_round, memory_empty, strikes_reset } = reply else {
+        let Reply::From { round: first_round, strikes_reset, .. } = reply else {
             return Err(unexpected_reply("activating", &reply));
         };
-        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory_empty, strikes_reset }))
+        Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, memory, strikes_reset }))
     }
 
     /// Decides whether a failed step ends the change or is repeated.

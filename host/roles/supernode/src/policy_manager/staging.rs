@@ -7,6 +7,7 @@ use config::{Component, PolicySource, builtin};
 use kernel::base::format::pluralize;
 use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::checks::instructions::Instructions;
+use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Rule, Stage};
 use policy::{Admitted, Findings, admit};
@@ -52,8 +53,8 @@ pub struct Scheduled {
     pub name: String,
     /// The first round that it decides.
     pub first_round: RoundId,
-    /// Number of members whose policy memory does not carry over from the active policy; 0 = no memory is lost.
-    pub memory_empty: u64,
+    /// `None` if it has no memory.
+    pub memory: Option<IncomingMemory>,
     /// Number of members whose strikes do not carry over from the active policy; 0 = no strikes are lost.
     pub strikes_reset: u64,
 }
@@ -62,7 +63,7 @@ pub struct Scheduled {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Staged {
     pub policy: Digest,
-    /// Like [`Scheduled::memory_empty`], if the policy were activated now.
+    /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
     /// Like [`Scheduled::strikes_reset`], if the policy were activated now.
     pub strikes_reset: u64,
@@ -129,6 +130,9 @@ impl PolicyManager {
             Err(findings) => return Ok(Err(findings)),
         };
         self.require("the policy", admitted.description.rule())?;
+        if admitted.imports_wasi {
+            self.require("a policy that imports WASI", Rule::WasiImports)?;
+        }
         if slot == Slot::Check
             && let Some(request) = sample_request(admitted.policy.clone(), config).await
         {
@@ -257,20 +261,18 @@ impl PolicyManager {
     }
 }
 
-/// Describes what happens to members' memory and strikes when the policy changes.
-pub fn describe_memory_reset(memory_empty: u64, strikes_reset: u64) -> String {
-    let memory = match memory_empty {
-        0 => "memory is preserved".to_owned(),
-        empty => format!("memory of {} starts empty", pluralize(&empty, "node", "nodes")),
-    };
-    match strikes_reset {
-        0 => memory,
-        count => format!(
-            "{memory}; strikes of {} start at 0 or at this policy's saved values, because each policy counts its own \
-             strikes",
-            pluralize(&count, "node", "nodes")
-        ),
-    }
+/// Describes the memory and the strikes with which a policy begins; `None` if there is nothing to say.
+pub fn describe_handover(memory: Option<IncomingMemory>, strikes_reset: u64) -> Option<String> {
+    let memory = memory.map(|memory| match memory {
+        IncomingMemory::TakenOver => "it takes over the memory of the active policy".to_owned(),
+        IncomingMemory::Restored => "its memory is restored as it left it".to_owned(),
+        IncomingMemory::Empty => "its memory starts empty".to_owned(),
+    });
+    let strikes = (strikes_reset > 0).then(|| {
+        let nodes = pluralize(&strikes_reset, "node", "nodes");
+        format!("strikes of {nodes} start at 0 or at this policy's saved values, because each policy counts its own")
+    });
+    memory.into_iter().chain(strikes).reduce(|memory, strikes| format!("{memory}; {strikes}"))
 }
 
 pub(super) fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError {

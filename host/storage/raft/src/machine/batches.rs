@@ -36,11 +36,14 @@ pub(super) struct EntryBatch {
 }
 
 impl EntryBatch {
-    /// Whether it has an operation that can change all members of a list or of a payout.
+    /// Whether it has an operation that can change all members of a list, a table or a payout.
     fn has_bulk_operation(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
             let EntryPayload::Normal(Proposal(command)) = &entry.payload else { return false };
-            matches!(command.operation(), Some(Operation::SyncList(_) | Operation::ReturnPayout { .. }))
+            matches!(
+                command.operation(),
+                Some(Operation::SyncList(_) | Operation::SetLabelTable(_) | Operation::ReturnPayout { .. })
+            )
         })
     }
 

@@ -5,12 +5,11 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::read_text;
+use commands::spreadsheet::{Table, whole_number};
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
 use kernel::base::text::lookalike_in_line;
 use toml::de::DeTable;
-
-use crate::spreadsheet::{Table, whole_number};
 
 /// Maximum size of a file; enough for the maximum number of lines.
 const FILE_BYTES: u64 = 8 << 20;

@@ -64,12 +64,14 @@ fn the_status_of_a_signing_policy_includes_validators() {
 }
 
 #[test]
-fn a_staged_check_has_neither_memory_nor_a_shadow() {
+fn only_a_policy_with_memory_mentions_it_and_a_check_has_no_shadow() {
     let mentions = |slot: &'static str| {
         let text = whole_text(&StagedView { slot: slot.into(), ..StagedView::default() });
         ["memory", "shadow", "activate"].map(|word| text.contains(word))
     };
-    assert_eq!((mentions("ban"), mentions("check")), ([true; 3], [false, false, true]));
+    assert_eq!((mentions("ban"), mentions("check")), ([false, true, true], [false, false, true]));
+    let with_memory = StagedView { incoming_memory: Some("empty".into()), ..StagedView::default() };
+    assert!(whole_text(&with_memory).contains("if it is activated now, its memory starts empty"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{Docs, key, misses, optional};
 
-pub(super) static ALL: [Docs; 13] = [
+pub(super) static ALL: [Docs; 14] = [
     Docs {
         name: "tor-flags",
         summary: "Pays more to nodes that are stable and known for long, like Tor's flags.",
@@ -54,6 +54,14 @@ pub(super) static ALL: [Docs; 13] = [
             key("points_per_round", "100", "the full pay of a node"),
             key("owner_limit", "1000", "most points for all nodes with one owner key"),
             key("needs_owner", "false", "whether a node without an owner key earns nothing"),
+        ],
+    },
+    Docs {
+        name: "work-share",
+        summary: "Divides the points of each round by a number in a label, such as bytes served.",
+        keys: &[
+            key("label", r#""bytes""#, "the label with each node's number"),
+            key("points", "1000", "points of one round for all nodes together"),
         ],
     },
     Docs {

@@ -45,6 +45,7 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
         check::<ripe_atlas::Credits>("ripe-atlas"),
         check::<network_share::NetworkShare>("network-share"),
         check::<owner_cap::OwnerCap>("owner-cap"),
+        check::<work_share::WorkShare>("work-share"),
         check::<rpc_lag::RpcLag>("rpc-lag"),
         check::<ban_uptime::Uptime>("ban-uptime"),
         check::<ntp_pool::NtpPool>("ntp-pool"),

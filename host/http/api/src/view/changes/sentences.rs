@@ -1,5 +1,6 @@
 //! Turns a row of the change log into a sentence.
 
+use kernel::base::format::pluralize;
 use kernel::policies::NEUTRAL;
 use kernel::policies::change::PolicyChangeKind;
 use kernel::policies::decide::Slot;
@@ -77,6 +78,10 @@ impl Sentence {
             S::Labels(node) if to.is_empty() => nodes("labels", format!("removed the labels {from} of {node}")),
             S::Labels(node) if from.is_empty() => nodes("labels", format!("set the labels of {node} to {to}")),
             S::Labels(node) => nodes("labels", format!("changed the labels of {node}: {from} → {to}")),
+            S::LabelTable { keys, members } => {
+                nodes("labels", format!("set {} for {}", keys.join(", "), pluralize(members, "node", "nodes")))
+            }
+            S::PayPause => points("pay_pause", "accepted that the reward policy pays nothing for now".into()),
             S::Page(name) if to.is_empty() => cluster("page", format!("cleared the {name} of the first page")),
             S::Page(name) => cluster("page", format!("set the {name} of the first page to: {to}")),
             S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),

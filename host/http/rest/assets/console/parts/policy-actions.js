@@ -65,10 +65,17 @@ function DryRun({ slot, policy }) {
   return html`<${Loaded} from=${result} label="Repeating the latest rounds with this policy…">${dryRunReport}<//>`;
 }
 
+/** Like the dry run, the trial never blocks the confirmation. */
+function Warnings({ slot, policy }) {
+  const { data } = useOnce(() => get(`v1/policies/${slot}/warnings?digest=${policy.digest}`));
+  return (data?.warnings ?? []).map((warning) => html`<p role="alert"><strong>Warning:</strong> ${withCode(warning)}.</p>`);
+}
+
 /** What changes if a stored policy replaces the active one. */
 function Switch({ slot, policy }) {
   if (slot === "check") return checkPreview(policy.diff, () => download(policy), JSON.stringify(policy.config));
-  return html`<${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
+  return html`<${Warnings} slot=${slot} policy=${policy} />
+    <${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
     ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : SIGNING_DRY_RUN}`;
 }
 
@@ -96,9 +103,15 @@ function checkJson(config) {
   }
 }
 
-function describeResets({ strikes_reset, memory_empty }) {
+const INCOMING_MEMORY = {
+  taken_over: " It takes over the memory of the active policy.",
+  restored: " Its memory is restored as it left it.",
+  empty: " Its memory starts empty.",
+};
+
+function describeHandover({ incoming_memory }, { strikes_reset }) {
   const strikes = strikes_reset ? ` The switch resets the strikes of ${count(strikes_reset, "node")}.` : "";
-  return strikes + (memory_empty ? ` The memory of ${count(memory_empty, "node")} is not taken over.` : "");
+  return (INCOMING_MEMORY[incoming_memory] ?? "") + strikes;
 }
 
 export const stage = (slot, active) => ({
@@ -136,7 +149,7 @@ export const stage = (slot, active) => ({
           html`<p>It decides nothing yet. ${actionButton(activate(slot, staged))}</p>`;
         const warnings = staged.warnings.map((warning) => ` Warning: ${warning}.`).join("");
         return confirmChanges(
-          `${policyName(staged)} is staged.${removed}${waits}${describeResets(staged)}${warnings}`,
+          `${policyName(staged)} is staged.${removed}${waits}${describeHandover(staged, staged)}${warnings}`,
           staged.diff,
           next,
         );
@@ -165,7 +178,7 @@ export const activate = (slot, candidate) => ({
           { key, tag: await readTag() },
         );
         return confirmChanges(
-          `${policyName(policy)} decides from round ${from.round}.${describeResets(from)}`,
+          `${policyName(policy)} decides from round ${from.round}.${describeHandover(policy, from)}`,
           policy.diff,
         );
       },
@@ -181,7 +194,7 @@ export const rollBack = (slot) => ({
   async preview() {
     const { view, readTag } = await readSlot(slot);
     const { active, scheduled } = view;
-    const previous = view.rolled_back ? null : view.previous;
+    const previous = view.rolled_back || scheduled?.cancellable ? null : view.previous;
     if (!scheduled && !previous) {
       const detail = view.rolled_back ? "The previous policy was rolled back" : "This slot has no previous policy";
       throw new Problem({ detail, hint: "Stage and activate another one." });
@@ -203,7 +216,9 @@ export const rollBack = (slot) => ({
       async apply(reason, key) {
         const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
         return confirmChanges(
-          `The rollback applies from round ${from.round}.${describeResets(from)}`,
+          previous && !from.cancelled
+            ? `The rollback applies from round ${from.round}.${describeHandover(previous, from)}`
+            : "The switch is cancelled.",
           previous?.diff ?? [],
         );
       },

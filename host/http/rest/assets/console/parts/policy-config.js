@@ -40,6 +40,7 @@ const BUILTINS = {
     "ripe-atlas": "points by connected time",
     "network-share": "one reward for each network",
     "owner-cap": "a limit for each owner",
+    "work-share": "a share by work or stake",
     "rpc-lag": "points by block height",
   },
   ban: {

@@ -53,7 +53,7 @@ const ALL_ROLES: [&str; 11] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 69] = [
+const SUPER: [&str; 71] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -91,6 +91,8 @@ const SUPER: [&str; 69] = [
     "pingward_network_health",
     "pingward_nodes",
     "pingward_open",
+    "pingward_overloaded",
+    "pingward_pay_stopped",
     "pingward_pings_total",
     "pingward_policy_calls_total",
     "pingward_policy_failing",

@@ -223,6 +223,10 @@ fn pick<const N: usize>(
 /// Splits a line into its cells.
 pub fn split(line: &str, separator: char) -> Cells {
     let delimiter = u8::try_from(separator).map_err(|_| LineError::InvalidSeparator(separator))?;
+    // Setting up the CSV reader takes far longer than most lines.
+    if !line.is_empty() && !line.contains(['"', '\r', '\n', '\u{feff}']) {
+        return Ok(line.split(separator).map(|cell| cell.trim().into()).collect());
+    }
     let line = format!("{}\n", trim_before_quotes(line, separator));
     let mut cells = StringRecord::new();
     let mut reader = ReaderBuilder::new().has_headers(false).delimiter(delimiter).from_reader(line.as_bytes());
@@ -242,6 +246,25 @@ fn trim_before_quotes(line: &str, separator: char) -> String {
         if at % 2 == 0 && (trimmed.is_empty() || trimmed.ends_with(separator)) { trimmed } else { part }
     });
     parts.collect::<Vec<_>>().join("\"")
+}
+
+/// A column's name as the key of a label: `Country Code` and `countryCode` give `country_code`.
+pub fn key(name: &str) -> String {
+    let (mut spaced, mut follows_lower_case) = (String::new(), false);
+    for c in name.chars() {
+        if c.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
+        }
+        spaced.push(if c.is_alphanumeric() { c } else { ' ' });
+        follows_lower_case = c.is_lowercase();
+    }
+    spaced.to_lowercase().split_whitespace().collect::<Vec<_>>().join("_")
+}
+
+/// Whether a cell has an e-mail address, which must not become public.
+pub fn has_mail_address(text: &str) -> bool {
+    let is_address = |(user, domain): (&str, &str)| !user.is_empty() && domain.contains('.');
+    text.split_whitespace().any(|word| word.split_once('@').is_some_and(is_address))
 }
 
 /// Reads a whole number, whose digits may be grouped: `1000`, `1 000`, `1'000`, `1.000.000`, `1,250.00`.

@@ -1,0 +1,222 @@
+//! Reads the labels of many nodes from a file: a table or JSON with a column `node`, and one for each label.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use api::view::{LabelRowBody, LabelValue};
+use kernel::base::plain;
+use kernel::members::labels::check_key;
+use serde_json::{Map, Value};
+
+use crate::failure::Failure;
+use crate::files::read_text;
+use crate::skipped_lines::SkippedLines;
+use crate::spreadsheet::{NumberError, SEPARATORS, has_mail_address, key, split, whole_number};
+
+/// Maximum size of a file, which is also that of the request.
+const FILE_BYTES: u64 = 32 << 20;
+const NODE: &str = "node";
+const FORMS: &str = "use CSV with a header such as `node,bytes`, or a JSON list of objects with these fields";
+
+/// What a file contains.
+#[derive(Debug, Default)]
+pub struct LabelFile {
+    pub rows: Vec<LabelRowBody>,
+    /// The line of each row, from 1. In JSON, it is the number of the object.
+    pub lines: Vec<usize>,
+    pub skipped: SkippedLines,
+    pub notes: Vec<String>,
+}
+
+/// The cells of one row, by the keys of their columns. An empty cell removes its label.
+type Cells = BTreeMap<String, String>;
+
+impl LabelFile {
+    pub fn read(file: &Path) -> Result<Self, Failure> {
+        let text = read_text(file, "the labels", FILE_BYTES, FORMS)?;
+        Self::parse(&text).map_err(|failure| failure.at(file.display().to_string()))
+    }
+
+    fn parse(text: &str) -> Result<Self, Failure> {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let mut file = Self::default();
+        let is_json = text.trim_start().starts_with(['[', '{']);
+        let mut rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
+        let keys: BTreeSet<String> = rows.iter().flat_map(|(_, cells)| cells.keys()).cloned().collect();
+        for key in keys.iter().filter(|key| *key != NODE) {
+            check_column(key, &rows)?;
+            file.notes.extend(write_as_numbers(key, &mut rows));
+        }
+        for (line, mut cells) in rows {
+            let node = cells.remove(NODE).unwrap_or_default();
+            let labels =
+                cells.into_iter().map(|(key, cell)| (key, (!cell.is_empty()).then_some(LabelValue::Text(cell))));
+            file.rows.push(LabelRowBody { node, labels: labels.collect() });
+            file.lines.push(line);
+        }
+        Ok(file)
+    }
+}
+
+fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cells)>, Failure> {
+    // A table that was copied from a ticket or a chat keeps the fence of its block.
+    let is_content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with("```");
+    let mut lines = (1..).zip(text.lines()).filter(|(_, line)| is_content(line));
+    // Titles and comments may precede the header.
+    let header = lines.by_ref().find_map(|(_, line)| header(line));
+    let (separator, keys) =
+        header.ok_or_else(|| Failure::new("the file has no header with `node` and a label", FORMS))?;
+    let mut seen = BTreeSet::new();
+    if let Some(twice) = keys.iter().find(|key| !key.is_empty() && !seen.insert(*key)) {
+        return Err(Failure::new(format!("the file has the column `{twice}` twice"), "rename or delete one of them"));
+    }
+    let mut rows = Vec::new();
+    for (number, line) in lines.filter(|(_, line)| !is_comment(line)) {
+        let cells = split(line, separator).map_err(|error| Failure::new(format!("line {number}: {error}"), FORMS))?;
+        // A header may be repeated, for example on each page.
+        if cells.iter().all(String::is_empty) || cells.iter().map(|cell| key(cell)).eq(keys.iter().cloned()) {
+            continue;
+        }
+        let has_column = |at: usize| keys.get(at).is_some_and(|key| !key.is_empty());
+        let fits = cells.iter().enumerate().all(|(at, cell)| cell.is_empty() || has_column(at));
+        // A short line may be the end of a file that is still being written.
+        if fits && (cells.len()..keys.len()).all(|at| !has_column(at)) {
+            rows.push((number, keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty()).collect()));
+        } else {
+            let text = "the row has other cells than the header; put text with a separator in quotes";
+            skipped.add("cell_count", text, number);
+        }
+    }
+    Ok(rows)
+}
+
+/// A failed formula, such as `#N/A`, begins like a comment.
+fn is_comment(line: &str) -> bool {
+    let rest = line.trim_start().trim_start_matches('"').strip_prefix('#');
+    rest.is_some_and(|rest| !["N/A", "REF!", "VALUE!", "NAME?"].iter().any(|error| rest.starts_with(error)))
+}
+
+/// The separator and the keys of the columns, if the line names `node` and a further column.
+fn header(line: &str) -> Option<(char, Vec<String>)> {
+    SEPARATORS.into_iter().chain(['|']).filter(|_| !is_comment(line)).find_map(|separator| {
+        let keys: Vec<String> = split(line, separator).ok()?.iter().map(|name| key(name)).collect();
+        let has_label = keys.iter().any(|key| !key.is_empty() && key != NODE);
+        (has_label && keys.iter().any(|key| key == NODE)).then_some((separator, keys))
+    })
+}
+
+/// Reads a list of objects, or one object per line.
+fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
+    type Object = Map<String, Value>;
+    let objects: Result<Vec<Object>, _> = match text.trim_start().starts_with('[') {
+        true => serde_json::from_str(text),
+        false => serde_json::Deserializer::from_str(text).into_iter().collect(),
+    };
+    let invalid = |error: serde_json::Error| {
+        Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
+    };
+    let row = |(number, object): (usize, Object)| {
+        let cells: Option<Cells> = object.iter().map(|(name, value)| Some((key(name), json_cell(value)?))).collect();
+        let cells = cells.filter(|cells| cells.contains_key(NODE));
+        let message = || format!("object {number} needs a field `node`, and only texts and numbers");
+        Ok((number, cells.ok_or_else(|| Failure::new(message(), FORMS))?))
+    };
+    (1..).zip(objects.map_err(invalid)?).map(row).collect()
+}
+
+fn json_cell(value: &Value) -> Option<String> {
+    match value {
+        Value::Null => Some(String::new()),
+        Value::String(text) => Some(text.trim().into()),
+        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+        Value::Array(items) => Some(items.iter().map(json_cell).collect::<Option<Vec<_>>>()?.join(",")),
+        Value::Object(_) => None,
+    }
+}
+
+fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
+    let column = format!("the column `{}`", plain::shortened(key, 40));
+    check_key(key).map_err(|error| Failure::new(format!("{column}: {error}"), "rename it"))?;
+    match rows.iter().find(|(_, cells)| cells.get(key).is_some_and(|cell| has_mail_address(cell))) {
+        Some((line, _)) => Err(Failure::new(
+            format!("{column} has an e-mail address in line {line}, and labels are public"),
+            "delete the column",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// In a column of numbers, removes the marks that spreadsheet programs put between digits. Returns a note about the
+/// first cell that is no whole number.
+fn write_as_numbers(key: &str, rows: &mut [(usize, Cells)]) -> Option<String> {
+    let cells = rows.iter_mut().filter_map(|(line, cells)| Some((*line, cells.get_mut(key)?)));
+    let cells: Vec<_> =
+        cells.filter(|(_, cell)| !cell.is_empty()).map(|(line, cell)| (line, whole_number(cell), cell)).collect();
+    let texts = cells.iter().filter(|(_, number, _)| matches!(number, Err(NumberError::Malformed(_)))).count();
+    if texts * 2 >= cells.len() {
+        return None;
+    }
+    let mut note = None;
+    for (line, number, cell) in cells {
+        match number {
+            // Leading zeros belong to codes, such as those of postal districts.
+            Ok(_) if cell.bytes().all(|byte| byte.is_ascii_digit()) => {}
+            Ok(number) => *cell = number.to_string(),
+            Err(error) => _ = note.get_or_insert_with(|| format!("line {line}, column `{key}`: {error}")),
+        }
+    }
+    note
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each row as `node key=value`.
+    fn rows(text: &str) -> Vec<String> {
+        let cell = |(key, value): (&String, &Option<LabelValue>)| {
+            format!(" {key}={}", value.as_ref().map(String::from).unwrap_or_default())
+        };
+        let row = |row: &LabelRowBody| row.node.clone() + &row.labels.iter().map(cell).collect::<String>();
+        LabelFile::parse(text).unwrap().rows.iter().map(row).collect()
+    }
+
+    #[test]
+    fn files_are_read_as_people_save_them() {
+        for text in [
+            "node,bytes\na,6000000000\nb,\n",
+            "Work of the last hour\r\nsep=;\r\nBytes;Node;\r\n6.000.000.000;a;\r\n;;\r\nBytes;Node;\r\n;b;",
+            "```\n# node, bytes and more\n\"node\", \"bytes\"\na, \"6,000,000,000\"\n\n# idle\nb,\n```",
+            "node\tbytes\ra\t6000000000.0\rb\t",
+            r#"[{"node": "a", "bytes": 6000000000}, {"node": "b", "bytes": null}]"#,
+            "{\"node\": \"a\", \"bytes\": \"6000000000\"}\n{\"node\": \"b\", \"bytes\": \"\"}",
+        ] {
+            assert_eq!(rows(text), ["a bytes=6000000000", "b bytes="], "{text}");
+        }
+        assert_eq!(rows("node,zip,Country Code\na,01067,\"DE,AT\""), ["a country_code=DE,AT zip=01067"]);
+    }
+
+    #[test]
+    fn a_doubtful_row_or_number_is_named() {
+        let file = LabelFile::parse("node,bytes\na,6E+09\nb,1,000\nc,7\nd").unwrap();
+        assert_eq!(file.lines, [2, 4]);
+        assert!(file.skipped.text().starts_with("skipped 2 rows (lines 3, 5): the row has other cells"));
+        assert!(file.notes[0].starts_with("line 2, column `bytes`: `6E+09` was shortened"), "{:?}", file.notes);
+    }
+
+    #[test]
+    fn a_file_of_another_form_is_refused() {
+        for (text, message) in [
+            ("", "no header"),
+            ("a,5", "no header"),
+            ("node,bytes,Bytes\na,1,2", "the column `bytes` twice"),
+            ("node,2027\na,1", "the column `2027`: a label's key begins with a letter"),
+            ("node,contact\na,root@example.org", "an e-mail address in line 2"),
+            ("node,bytes\n\"a,1", "line 2: a quote is not closed"),
+            (r#"{"a": 5}"#, "object 1 needs a field `node`"),
+        ] {
+            let failure = LabelFile::parse(text).unwrap_err();
+            assert!(failure.message.contains(message), "{}", failure.message);
+        }
+    }
+}

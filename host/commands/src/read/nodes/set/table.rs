@@ -1,0 +1,137 @@
+//! `pingward nodes set --from`: sets the labels of many nodes in one decision.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use api::view::{LabelChangeView, LabelTableBody, LabelsSet};
+use clap::Args;
+use http::Method;
+use serde_json::Value;
+
+use super::file::LabelFile;
+use crate::client::{ApiClient, decode};
+use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
+use crate::options::connection::ConnectionOptions;
+use crate::skipped_lines::SkippedLines;
+use crate::text::{Columns, NONE, field, pluralize, sentence, short};
+
+/// Most nodes in a preview. A dry run shows all.
+const SHOWN_CHANGES: usize = 10;
+
+#[derive(Debug, Args)]
+pub struct TableOptions {
+    /// Set labels of many nodes: CSV or JSON with a column `node`, and one for each label; an empty cell removes the label
+    #[arg(long, value_name = "FILE", group = "change")]
+    #[arg(conflicts_with_all = ["node", "class", "endpoint", "endpoint_name", "labels", "removed_labels"])]
+    pub from: Option<PathBuf>,
+    /// Also remove the file's labels from the nodes that have no row in it
+    #[arg(long, conflicts_with = "node")]
+    remove_others: bool,
+    /// Show all changes that the file would make, and make none
+    #[arg(long, conflicts_with = "node")]
+    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
+}
+
+/// A super's answer, with the lines of the file in place of the indexes of rows.
+struct Outcome {
+    set: LabelsSet,
+    skipped: SkippedLines,
+    json: Value,
+}
+
+impl TableOptions {
+    pub async fn run(
+        &self,
+        mut file: LabelFile,
+        reason: String,
+        connection: &ConnectionOptions,
+    ) -> Result<(), Failure> {
+        let (api, output) = (connection.operator_api()?, connection.output);
+        let (rows, remove_others) = (std::mem::take(&mut file.rows), self.remove_others);
+        // The node of an unreadable row would count as one without a row.
+        if remove_others && !file.skipped.is_empty() {
+            let message =
+                format!("nothing was changed, because of --remove-others: {}", file.skipped.text().trim_end());
+            return Err(Failure::new(message, "correct these rows"));
+        }
+        let mut body = LabelTableBody { rows, remove_others, dry_run: true, preview_digest: None, reason };
+        let preview = send(&api, &body, &file).await?;
+        let text = preview_text(&preview, &file, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });
+        if self.dry_run || preview.set.changed == 0 {
+            output.print(&preview.json, |_| text + &summary(&preview.set))?;
+            return check_complete(&preview.skipped);
+        }
+        self.confirm.preview(output, &text)?;
+        self.confirm.ask(&format!("Change the labels of {}?", pluralize(&preview.set.changed, "node", "nodes")))?;
+        (body.dry_run, body.preview_digest) = (false, Some(preview.set.preview_digest));
+        let done = send(&api, &body, &file).await?;
+        output.print(&done.json, |_| summary(&done.set))?;
+        check_complete(&done.skipped)
+    }
+}
+
+async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Result<Outcome, Failure> {
+    let mut json = api.send(Method::PUT, "/v1/labels", body).await?;
+    let (set, mut skipped) = (decode::<LabelsSet>(&json)?, file.skipped.clone());
+    for group in &set.skipped {
+        let lines = group.rows.iter().filter_map(|row| file.lines.get(*row as usize));
+        lines.for_each(|line| skipped.add(&group.reason, &group.text, *line));
+    }
+    if let Some(fields) = json.as_object_mut() {
+        fields.insert("skipped".into(), skipped.json());
+        fields.insert("notes".into(), file.notes.clone().into());
+    }
+    Ok(Outcome { set, skipped, json })
+}
+
+/// Fails if a row has not applied, so that a timer reports it.
+fn check_complete(skipped: &SkippedLines) -> Result<(), Failure> {
+    if skipped.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new("the nodes of the skipped rows keep their old labels", "correct or remove these rows"))
+}
+
+fn preview_text(Outcome { set, skipped, .. }: &Outcome, file: &LabelFile, limit: usize) -> String {
+    let mut changes: Vec<&LabelChangeView> = set.changes.iter().collect();
+    changes.sort_by_key(|change| &change.name);
+    let mut columns = Columns::new(&["name", "key", "change"]);
+    for LabelChangeView { node, name, from, to } in changes.iter().take(limit) {
+        columns.row([field(name), short(node), field(&difference(from, to))]);
+    }
+    let mut text = if changes.is_empty() { String::new() } else { columns.text("") };
+    if changes.len() > limit {
+        text += &format!("and {} more, which --dry-run shows\n", changes.len() - limit);
+    }
+    let others = (set.others > 0).then(|| {
+        format!(
+            "{} these labels; --remove-others removes them",
+            pluralize(&set.others, "node without a row keeps", "nodes without a row keep")
+        )
+    });
+    text += &skipped.text();
+    text.extend(file.notes.iter().chain(&others).map(|note| sentence(&format!("note: {note}"), 2)));
+    text
+}
+
+/// Such as `bytes: 5 → 7, stake: - → 1000`.
+fn difference(from: &BTreeMap<String, String>, to: &BTreeMap<String, String>) -> String {
+    let keys = from.keys().chain(to.keys().filter(|key| !from.contains_key(*key)));
+    let change = |key: &String| {
+        let [from, to] = [from, to].map(|labels| labels.get(key).map_or(NONE, String::as_str));
+        format!("{key}: {from} → {to}")
+    };
+    keys.filter(|key| from.get(*key) != to.get(*key)).map(change).collect::<Vec<_>>().join(", ")
+}
+
+fn summary(set: &LabelsSet) -> String {
+    let nodes = pluralize(&set.changed, "node", "nodes");
+    match (set.changed, set.dry_run) {
+        (0, _) => "nothing changed\n".into(),
+        (_, true) => format!("would change the labels of {nodes}\n"),
+        (_, false) => format!("changed the labels of {nodes}\n"),
+    }
+}

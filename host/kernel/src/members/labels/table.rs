@@ -1,0 +1,219 @@
+//! Sets the labels of many members in one decision, such as the bytes that each has served.
+//!
+//! A super plans the table from the rows of a request. The command has only the values that change.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::{LABELS, LabelError, Labels, check_key, parse_number};
+use crate::operator::operate::Decision;
+use crate::points::receipts::content_digest;
+use crate::{ChangeSubject, Digest, Effects, NodeId, Rejection, Reply, State};
+
+/// A table can remove all labels of a member, and set as many others.
+const KEYS: usize = 2 * LABELS;
+/// The change log has the values of this many members. Those of the others are in the history's command.
+const LOGGED_MEMBERS: usize = 20;
+
+/// See [`Operation::SetLabelTable`](crate::Operation::SetLabelTable).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LabelTable {
+    #[n(0)]
+    pub keys: Vec<String>,
+    /// In ascending order of member, each with a cell for every key. `None` keeps a label, and an empty text removes it.
+    #[n(1)]
+    pub rows: Vec<(NodeId, Vec<Option<String>>)>,
+}
+
+/// A row of a request.
+#[derive(Clone, Debug)]
+pub struct LabelRow {
+    /// The nodes that the row's name can mean.
+    pub nodes: BTreeSet<NodeId>,
+    /// An empty value removes the label.
+    pub labels: BTreeMap<String, String>,
+}
+
+/// Why a row changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LabelSkip {
+    UnknownNode,
+    AmbiguousName,
+    RepeatedNode,
+    BadLabel(LabelError),
+    /// A policy reads the label with this key as a number, and would find none.
+    NoNumber(String),
+}
+
+impl LabelSkip {
+    pub const fn code(&self) -> &'static str {
+        match self {
+            Self::UnknownNode => "unknown_node",
+            Self::AmbiguousName => "ambiguous_name",
+            Self::RepeatedNode => "repeated_node",
+            Self::BadLabel(_) => "bad_label",
+            Self::NoNumber(_) => "no_number",
+        }
+    }
+}
+
+impl fmt::Display for LabelSkip {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownNode => f.write_str("no member has this key or name; `pingward nodes` lists them"),
+            Self::AmbiguousName => f.write_str("several members have this name; write the key"),
+            Self::RepeatedNode => f.write_str("the node has several rows; combine them"),
+            Self::BadLabel(error) => error.fmt(f),
+            Self::NoNumber(key) => {
+                write!(
+                    f,
+                    "a policy reads `{key}` as a whole number; write at most 18 digits, without a unit or fraction"
+                )
+            }
+        }
+    }
+}
+
+/// A member with its own labels before and after a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LabelChange {
+    pub node: NodeId,
+    pub before: Labels,
+    pub after: Labels,
+}
+
+/// What the rows of a request would change.
+#[derive(Clone, Debug, Default)]
+pub struct LabelPlan {
+    /// The keys that the rows name.
+    pub keys: BTreeSet<String>,
+    /// In ascending order of member.
+    pub changes: Vec<LabelChange>,
+    /// Each with the position of its row.
+    pub skipped: Vec<(usize, LabelSkip)>,
+    /// Number of rows that equal their members.
+    pub unchanged: u64,
+    /// Number of members without a row that keep a label with one of the keys.
+    pub others: u64,
+}
+
+impl LabelPlan {
+    pub fn table(&self) -> LabelTable {
+        let row = |LabelChange { node, before, after }: &LabelChange| {
+            let cell = |key: &String| (before.get(key) != after.get(key)).then(|| after.get(key).unwrap_or("").into());
+            (*node, self.keys.iter().map(cell).collect())
+        };
+        LabelTable { keys: self.keys.iter().cloned().collect(), rows: self.changes.iter().map(row).collect() }
+    }
+}
+
+impl LabelTable {
+    /// Is the same for two tables with the same changes.
+    pub fn digest(&self) -> Digest {
+        content_digest(self)
+    }
+}
+
+impl State {
+    /// With `removes_others`, the members without a row lose the labels that the rows name.
+    pub fn plan_labels(&self, rows: &[LabelRow], removes_others: bool) -> Result<LabelPlan, Rejection> {
+        let keys: BTreeSet<&String> = rows.iter().flat_map(|row| row.labels.keys()).collect();
+        check_keys(keys.iter().copied())?;
+        let mut plan = LabelPlan { keys: keys.into_iter().cloned().collect(), ..LabelPlan::default() };
+        let numbers: BTreeSet<String> = self.label_columns().filter(|it| it.is_number()).map(|it| it.key).collect();
+        let mut rows_of: BTreeMap<&NodeId, usize> = BTreeMap::new();
+        rows.iter().flat_map(|row| &row.nodes).for_each(|node| *rows_of.entry(node).or_default() += 1);
+        for (at, row) in rows.iter().enumerate() {
+            match self.change_of(row, &rows_of, &numbers) {
+                Ok(change) if change.before == change.after => plan.unchanged += 1,
+                Ok(change) => plan.changes.push(change),
+                Err(skip) => plan.skipped.push((at, skip)),
+            }
+        }
+        for (node, member) in self.members.iter().filter(|(node, _)| !rows_of.contains_key(node)) {
+            let before = member.own_labels();
+            let after = before.with(plan.keys.iter().map(|key| (key.as_str(), "")), self.meta.level)?;
+            if after != before && removes_others {
+                plan.changes.push(LabelChange { node: *node, before, after });
+            } else if after != before {
+                plan.others += 1;
+            }
+        }
+        plan.changes.sort_by_key(|change| change.node);
+        Ok(plan)
+    }
+
+    /// `rows_of` counts the rows that can mean each node, and policies read the labels in `numbers` as numbers.
+    fn change_of(
+        &self,
+        row: &LabelRow,
+        rows_of: &BTreeMap<&NodeId, usize>,
+        numbers: &BTreeSet<String>,
+    ) -> Result<LabelChange, LabelSkip> {
+        let mut members = row.nodes.iter().filter_map(|node| Some((*node, self.members.get(node)?)));
+        let (node, member) = members.next().ok_or(LabelSkip::UnknownNode)?;
+        if members.next().is_some() {
+            return Err(LabelSkip::AmbiguousName);
+        }
+        if rows_of.get(&node).is_some_and(|rows| *rows > 1) {
+            return Err(LabelSkip::RepeatedNode);
+        }
+        let (before, cells) = (member.own_labels(), row.labels.iter().map(|(key, value)| (&**key, &**value)));
+        let after = before.with(cells, self.meta.level).map_err(LabelSkip::BadLabel)?;
+        let is_unreadable = |key: &&String| after.get(key).is_some_and(|value| parse_number(value).is_none());
+        match row.labels.keys().filter(|key| numbers.contains(*key)).find(is_unreadable) {
+            Some(key) => Err(LabelSkip::NoNumber(key.clone())),
+            None => Ok(LabelChange { node, before, after }),
+        }
+    }
+
+    /// Makes all changes, or none. It leaves out only the members that have been removed since the plan.
+    pub(crate) fn set_label_table(
+        &mut self,
+        table: &LabelTable,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        check_keys(table.keys.iter())?;
+        if !table.rows.is_sorted_by(|(one, _), (next, _)| one < next) {
+            return Err(Rejection::Malformed { what: "the labels: the members are not in order".into() });
+        }
+        let mut changes = Vec::new();
+        for (node, cells) in &table.rows {
+            let Some(before) = self.members.get(node).map(|member| member.own_labels()) else { continue };
+            let cells = table.keys.iter().zip(cells).filter_map(|(key, cell)| Some((key.as_str(), cell.as_deref()?)));
+            let after = before.with(cells, self.meta.level)?;
+            if after != before {
+                changes.push(LabelChange { node: *node, before, after });
+            }
+        }
+        let count = changes.len() as u64;
+        if count > 0 {
+            let (from, to) = (logged(&changes, |it| &it.before), logged(&changes, |it| &it.after));
+            decision.log_change(ChangeSubject::LabelTable { keys: table.keys.clone(), members: count }, from, to, fx);
+        }
+        changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, fx));
+        Ok(Reply::Changed { count })
+    }
+}
+
+fn check_keys<'a>(mut keys: impl ExactSizeIterator<Item = &'a String>) -> Result<(), LabelError> {
+    if keys.len() > KEYS {
+        return Err(LabelError::TooMany);
+    }
+    keys.try_for_each(|key| check_key(key))
+}
+
+/// Such as `8a88e3dd: bytes=5; 9c01f2aa: bytes=7`.
+fn logged(changes: &[LabelChange], side: impl Fn(&LabelChange) -> &Labels) -> String {
+    let members = changes.iter().take(LOGGED_MEMBERS).map(|it| format!("{}: {}", it.node.short(), side(it)));
+    members.chain((changes.len() > LOGGED_MEMBERS).then(|| "…".to_string())).collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+use super::*;
+use crate::scripts::world::{World, node};
+use crate::{Command, FeatureLevel, Operation, RowWrite, Settings};
+
+fn cluster(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &["flat"]);
+    for name in ["A", "B", "C"] {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+    }
+    world
+}
+
+fn row(names: &str, bytes: &str) -> LabelRow {
+    LabelRow { nodes: names.split(' ').map(node).collect(), labels: [("bytes".into(), bytes.into())].into() }
+}
+
+fn set(world: &mut World, rows: &[LabelRow], removes_others: bool) -> LabelPlan {
+    let plan = world.state.plan_labels(rows, removes_others).unwrap();
+    let reply = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).reply;
+    assert_eq!(reply, Ok(Reply::Changed { count: plan.changes.len() as u64 }));
+    plan
+}
+
+fn bytes(world: &World) -> [Option<&str>; 3] {
+    ["A", "B", "C"].map(|name| world.state.members.get(&node(name)).unwrap().label("bytes"))
+}
+
+#[test]
+fn a_table_is_one_line_of_the_change_log_and_has_only_what_changes() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    set(&mut world, &[row("A", "1"), row("B", "2")], false);
+    let plan = world.state.plan_labels(&[row("A", "5"), row("B", "2")], false).unwrap();
+    assert_eq!((plan.table().rows, plan.unchanged), (vec![(node("A"), vec![Some("5".into())])], 1));
+    let writes = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).writes;
+    let lines = writes.iter().filter_map(|write| if let RowWrite::Change(line) = write { Some(line) } else { None });
+    let lines: Vec<_> = lines.map(|it| format!("{} | {} | {} | {}", it.subject, it.from, it.to, it.reason)).collect();
+    let key = node("A").short();
+    assert_eq!(lines, [format!("labels bytes of members (1) | {key}: bytes=1 | {key}: bytes=5 | hourly")]);
+    world.check_consistency();
+}
+
+#[test]
+fn members_without_a_row_keep_their_labels_unless_the_request_removes_them() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    set(&mut world, &[row("A", "1"), row("B", "2"), row("C", "3")], false);
+    assert_eq!(set(&mut world, &[row("A", "")], false).others, 2);
+    assert_eq!(bytes(&world), [None, Some("2"), Some("3")]);
+    set(&mut world, &[row("A", "4"), row("B", "line\nbreak")], true);
+    assert_eq!(bytes(&world), [Some("4"), Some("2"), None], "the member of a skipped row stays as it is");
+}
+
+#[test]
+fn a_row_that_cannot_apply_is_skipped_with_its_reason() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let skips = |world: &World, rows: &[LabelRow]| {
+        let plan = world.state.plan_labels(rows, false).unwrap();
+        Vec::from_iter(plan.skipped.iter().map(|(at, skip)| (*at, skip.code())))
+    };
+    let rows = [row("Z", "1"), row("A B", "1"), row("C", "1"), row("C", "2")];
+    assert_eq!(
+        skips(&world, &rows),
+        [(0, "unknown_node"), (1, "ambiguous_name"), (2, "repeated_node"), (3, "repeated_node")]
+    );
+    assert_eq!(skips(&world, &[row("A Z", "6 GB")]), []);
+    let policy = crate::scripts::world::policy("flat");
+    world.state.policies.get_mut(&policy).unwrap().description.extra = vec!["number.bytes".into()];
+    assert_eq!(skips(&world, &[row("A", "6 GB"), row("B", "")]), [(0, "no_number")]);
+}
+
+#[test]
+fn a_table_applies_whole_or_not_at_all() {
+    let mut rows = ["A", "B"].map(|name| (node(name), vec![Some("1".to_owned())])).to_vec();
+    rows.sort();
+    let valid = LabelTable { keys: vec!["bytes".into()], rows };
+    let mut invalid = valid.clone();
+    invalid.rows[1].1 = vec![Some("x".repeat(200))];
+    for (level, table) in [(FeatureLevel::NEWEST, invalid), (FeatureLevel::EIGHT, valid)] {
+        let mut world = cluster(level);
+        assert!(world.operate("", Operation::SetLabelTable(table.into())).reply.is_err());
+        assert_eq!(bytes(&world), [None; 3]);
+    }
+}

@@ -1,0 +1,132 @@
+//! Notices that the pay has stopped although members are up, whatever the cause: a new policy, lost labels or faults.
+//!
+//! Some policies pay only once a day or a month. So a pause counts as a stop only if it is much longer than recent ones.
+
+use alloc::string::ToString;
+
+use minicbor::{Decode, Encode};
+
+use crate::members::Member;
+use crate::operator::operate::Decision;
+use crate::round::Presence;
+use crate::{ChangeSubject, Effects, Points, Reply, RoundRecord, Rule, State};
+
+/// The shortest pause that is a stop, in rounds.
+const STOP_ROUNDS: u64 = 6;
+/// A pause is no longer recent after this many rounds with pay.
+const RECENT_PAYMENTS: u8 = 16;
+
+/// Pauses count only the rounds in which a member could have been paid.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PayFlow {
+    /// Rounds since the last pay.
+    #[n(0)]
+    pause: u64,
+    /// The longest recent pause that has ended.
+    #[n(1)]
+    usual_pause: u64,
+    /// Rounds with pay since that pause.
+    #[n(2)]
+    payments: u8,
+    /// `false` before the first pay, and after an operator has accepted the current pause.
+    #[n(3)]
+    is_expected: bool,
+}
+
+impl PayFlow {
+    fn after_pay(self) -> Self {
+        let is_usual = self.pause >= self.usual_pause || self.payments >= RECENT_PAYMENTS;
+        let (usual_pause, payments) = if is_usual { (self.pause, 0) } else { (self.usual_pause, self.payments + 1) };
+        Self { pause: 0, usual_pause, payments, is_expected: true }
+    }
+
+    fn has_stopped(self) -> bool {
+        self.is_expected && self.pause >= STOP_ROUNDS && self.pause / 2 > self.usual_pause
+    }
+}
+
+fn could_earn(member: &Member) -> bool {
+    member.hot.presence == Presence::Up
+        && member.hot.standing.is_paid()
+        && !member.is_unclaimed()
+        && member.retirement().is_none()
+}
+
+impl State {
+    /// If the pay has stopped: the rounds without it, and the members that could earn now.
+    pub fn stopped_pay(&self) -> Option<(u64, usize)> {
+        let flow = self.meta.policy_usage?.pay_flow.filter(|flow| flow.has_stopped())?;
+        let members = self.queued().filter(|(_, member)| could_earn(member)).count();
+        if members > 0 { Some((flow.pause, members)) } else { None }
+    }
+
+    pub(super) fn note_pay(&mut self, record: &RoundRecord) {
+        if !self.has(Rule::PayFlow) {
+            return;
+        }
+        let mut usage = self.meta.policy_usage.unwrap_or_default();
+        let flow = usage.pay_flow.get_or_insert_default();
+        if record.issued > Points::ZERO {
+            *flow = flow.after_pay();
+        } else if self.queued().any(|(_, member)| could_earn(member)) {
+            flow.pause += 1;
+        }
+        self.meta.policy_usage = Some(usage);
+    }
+
+    /// Until the next pay, no pause counts as a stop.
+    pub(crate) fn accept_pause(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
+        let flow = self.meta.policy_usage.as_mut().and_then(|usage| usage.pay_flow.as_mut());
+        if let Some(flow) = flow.filter(|flow| flow.is_expected) {
+            flow.is_expected = false;
+            decision.log_change(ChangeSubject::PayPause, "".into(), flow.pause.to_string(), fx);
+        }
+        Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::policies::decide::{FaultKind, Slot};
+    use crate::scripts::world::{SimulatedRound, World};
+    use crate::{Command, Operation, Settings};
+
+    fn cluster() -> World {
+        let mut world = World::create(Settings::default(), &["flat"]);
+        world.apply(Command::Join(world.join("A")));
+        world.settle(&SimulatedRound::default());
+        world
+    }
+
+    /// Settles a round for each letter, `$` with pay. The result has a `!` for each round after which it has stopped.
+    fn stops(world: &mut World, rounds: &str) -> String {
+        let settle = |letter| {
+            // This kind of fault never replaces the policy.
+            let reward_fault = (letter != '$').then_some(FaultKind::NotPrepared);
+            world.settle(&SimulatedRound { reward_fault, ..SimulatedRound::default() }).reply.unwrap();
+            if world.state.stopped_pay().is_some() { '!' } else { letter }
+        };
+        rounds.chars().map(settle).collect()
+    }
+
+    #[test]
+    fn pay_that_used_to_flow_has_stopped_until_it_returns_or_the_pause_is_accepted() {
+        let mut world = cluster();
+        assert_eq!(stops(&mut world, "........"), "........", "the network has never paid");
+        stops(&mut world, &"$".repeat(20));
+        assert_eq!(stops(&mut world, ".......$"), ".....!!$");
+        stops(&mut world, &"$".repeat(20));
+        assert_eq!(stops(&mut world, "......"), ".....!");
+        world.operate("", Operation::AcceptMoves(Slot::Reward)).reply.unwrap();
+        assert_eq!(stops(&mut world, "......"), "......");
+        world.check_consistency();
+    }
+
+    #[test]
+    fn a_policy_that_pays_rarely_has_stopped_after_two_periods() {
+        let mut world = cluster();
+        let periods = ".......$.......$$.......$";
+        assert_eq!(stops(&mut world, periods), periods);
+        assert_eq!(stops(&mut world, "................"), "...............!");
+    }
+}

@@ -1,0 +1,107 @@
+//! Pay for work as the manual describes it, and what protects the pay from a wrong swap.
+
+use std::fs;
+use std::process::Command;
+
+use cluster::kit::{Site, get, program, repository_file, run, start_super, until, wait_until_paid};
+use rustix::process::Signal;
+
+/// The first code block of the manual's section that has this text.
+fn block(text: &str) -> String {
+    let page = fs::read_to_string(repository_file("host/docs/policies.md")).unwrap();
+    let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(text)).unwrap();
+    block.split_once('\n').unwrap().1.into()
+}
+
+/// The exit code and all output of a command in the node's folder.
+fn operate(site: &Site, line: &str) -> (i32, String) {
+    let done = run(&site.folder, &line.split(' ').collect::<Vec<_>>());
+    let text = String::from_utf8([done.stdout, done.stderr].concat()).unwrap();
+    (done.status.code().unwrap(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+fn wait_for_explanation(site: &Site, node: &str, words: &str) {
+    until(words, || operate(site, &format!("explain {node}")).1.contains(words).then_some(()));
+}
+
+fn wait_for_alert(site: &Site, is_open: bool) {
+    let has_alert = || get(&site.api, "/v1/status")["alerts"].to_string().contains("pay_stopped");
+    until("the alert about the pay", || (has_alert() == is_open).then_some(()));
+}
+
+#[test]
+fn a_job_reports_bytes_and_the_pay_follows_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let _followers = ["a", "b"].map(|name| Site::of_follower(folder.path(), name, &site).start());
+    for name in ["a", "b"] {
+        wait_until_paid(&site.api, name);
+    }
+    let job = |log: &str| {
+        fs::write(site.folder.join("last-hour.log"), log).unwrap();
+        let script = format!("pingward() {{ \"$0\" \"$@\"; }}\n{}", block("last-hour.log"));
+        let done = Command::new("sh").args(["-ec", &script]).arg(program()).current_dir(&site.folder).output().unwrap();
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    };
+    job("a 4000000000\nb 2000000000\na 2000000000\n");
+    site.add_config(&block("builtin:work-share"));
+    running.signal(Signal::HUP);
+    wait_for_explanation(&site, "a", "got 750 points");
+    wait_for_explanation(&site, "b", "has about 25 % of the `bytes`");
+    job("b 5\n");
+    wait_for_explanation(&site, "b", "got 1000 points");
+    assert!(operate(&site, "changes").1.contains("set bytes for 2 nodes"));
+
+    fs::write(site.folder.join("work.csv"), "Node;Bytes\nA;15\nb;6E+09\nnobody;1\n").unwrap();
+    let (code, text) = operate(&site, "nodes set --from work.csv --yes");
+    assert!(code == 1 && text.contains("bytes: - → 15") && text.contains("changed the labels of 1 node"), "{text}");
+    assert!(text.contains("(line 3): a policy reads `bytes`") && text.contains("(line 4): no member has"), "{text}");
+    wait_for_explanation(&site, "b", "got 250 points");
+    assert_eq!(operate(&site, "audit").0, 0);
+}
+
+#[test]
+fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let _follower = Site::of_follower(folder.path(), "a", &site).start();
+    wait_until_paid(&site.api, "a");
+    let active = || get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"].clone();
+
+    // Without a terminal, the question becomes a warning.
+    let (_, text) = operate(&site, "policy stage reward builtin:work-share --activate --in 7d");
+    assert!(text.contains("would pay nobody") && text.contains("despite the warning?"), "{text}");
+    assert!(!text.contains("memory"), "{text}");
+    let (_, text) = operate(&site, "policy rollback reward");
+    assert!(text.contains("cancelled the activation of work-share") && text.contains("stays active"), "{text}");
+    assert_eq!(active(), "reward-flat");
+
+    let (_, text) = operate(&site, "policy activate work-share");
+    assert!(text.contains("would pay nobody") && text.contains("despite the warning?"), "{text}");
+    wait_for_alert(&site, true);
+    assert_eq!(operate(&site, "policy accept reward").0, 0);
+    wait_for_alert(&site, false);
+}
+
+#[test]
+fn the_words_about_memory_are_those_of_the_incoming_policy() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let _follower = Site::of_follower(folder.path(), "a", &site).start();
+    wait_until_paid(&site.api, "a");
+    let swap = |line: &str, words: &str| {
+        let (code, text) = operate(&site, line);
+        assert!(code == 0 && text.contains(words), "{text}");
+        let slot = || get(&site.api, "/v1/policies")["slots"]["reward"].take();
+        until("the swap", || slot()["scheduled"].is_null().then_some(()));
+    };
+    let stage = |policy: &str| format!("policy stage reward builtin:{policy} --activate");
+    swap(&stage("tor-flags"), "on; its memory starts empty");
+    swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; it takes over the memory");
+    wait_until_paid(&site.api, "a");
+    swap(&stage("reward-flat"), "decides the reward slot");
+    swap("policy rollback reward", "its memory is restored");
+    swap(&stage("reward-flat"), "decides the reward slot");
+    swap(&stage("reward-table"), "decides the reward slot");
+    swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; its memory starts empty");
+}
