@@ -44,7 +44,7 @@ const PROGRAM_GROUPS: &[Group] = &[
     ),
     (
         "See the network",
-        &["nodes", "rounds", "rewards", "objections", "events", "changes", "forecast", "queue", "pool"],
+        &["nodes", "outages", "rounds", "rewards", "objections", "events", "changes", "forecast", "queue", "pool"],
     ),
     (
         "For operators",

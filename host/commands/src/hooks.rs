@@ -1,34 +1,25 @@
-//! Delivers notifications to a webhook and a command. See `docs/notifications.md`.
-//!
-//! Each hook has its own queue and task, so a hook that hangs delays neither the node nor the other hook.
+//! The two kinds of hooks: a webhook and a command. The crate `notify` decides what they get, and when.
 //!
 //! Invariants: the targets come only from this machine's config or command line. No message contains the path or query
 //! of a webhook, or the arguments of a command.
 
 mod command;
-mod message;
-mod queue;
-mod text;
 pub(crate) mod trial;
 mod webhook;
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::notify::{Notification, Sink};
 use command::CommandHook;
 use config::NotifyConfig;
-pub use message::Message;
-use queue::Queue;
-use tokio::task::JoinSet;
+use notify::delivery::{DeliveryError, Message, Notifier};
 use tokio::time::timeout;
 use webhook::Webhook;
 
 /// Time limit of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a process that stops waits for the delivery of its last notifications.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A receiver of notifications.
 pub enum Hook {
@@ -36,21 +27,6 @@ pub enum Hook {
     Webhook(Webhook),
     /// A program on this machine.
     Command(CommandHook),
-}
-
-/// Why an attempt failed.
-#[derive(Debug)]
-pub struct DeliveryError {
-    /// What happened, and what to do.
-    pub message: String,
-    /// The shortest wait before a retry; `None` if a retry would fail in the same way.
-    retry_after: Option<Duration>,
-}
-
-impl DeliveryError {
-    fn temporary(message: impl Into<String>) -> Self {
-        Self { message: message.into(), retry_after: Some(Duration::ZERO) }
-    }
 }
 
 impl Hook {
@@ -79,56 +55,56 @@ impl fmt::Display for Hook {
     }
 }
 
-/// The notification as the hooks of a config get it; `None` if they do not want it.
-pub fn select(config: &NotifyConfig, mut notification: Notification) -> Option<Notification> {
-    // A receiver that names a kind wants to read it, and may not get the texts about outages.
-    notification.is_symptom &= config.kinds.is_empty();
-    config.wants(notification.kind).then_some(notification)
-}
-
-/// The running hooks of a process.
-pub struct Notifier {
-    queues: Vec<Arc<Queue>>,
-    config: NotifyConfig,
-    tasks: JoinSet<()>,
-}
-
-impl Notifier {
-    /// Starts a task for each hook of the config.
-    pub fn start(config: &NotifyConfig) -> Self {
-        let (mut queues, mut tasks) = (Vec::new(), JoinSet::new());
-        for hook in Hook::all(config) {
-            tracing::info!(%hook, "sending notifications");
-            let queue = Arc::new(Queue::default());
-            queues.push(Arc::clone(&queue));
-            tasks.spawn(async move {
-                let hook = &hook;
-                queue.deliver_all(&hook.to_string(), |message| async move { hook.deliver(&message).await }).await;
-            });
-        }
-        Self { queues, config: config.clone(), tasks }
-    }
-
-    /// The function that queues a notification for all hooks; `None` if there is no hook.
-    pub fn sink(&self) -> Option<Sink> {
-        let (queues, config) = (self.queues.clone(), self.config.clone());
-        let sink: Sink = Arc::new(move |notification: Notification| {
-            if let Some(notification) = select(&config, notification) {
-                queues.iter().for_each(|queue| queue.push(notification.clone()));
-            }
+/// Starts the hooks of a config. What they have not accepted yet is stored beside `state`, the file of the sender.
+pub fn start(config: &NotifyConfig, state: Option<&Path>) -> Notifier {
+    let mut notifier = Notifier::new(config);
+    for hook in Hook::all(config).into_iter().map(Arc::new) {
+        let extension = if matches!(*hook, Hook::Webhook(_)) { "webhook.json" } else { "command.json" };
+        notifier.add_hook(hook.to_string(), state.map(|file| file.with_extension(extension)), move |message| {
+            let hook = Arc::clone(&hook);
+            async move { hook.deliver(&message).await }
         });
-        (!self.queues.is_empty()).then_some(sink)
     }
-
-    /// Delivers the queued notifications, within a short time limit.
-    pub async fn finish(mut self) {
-        self.queues.iter().for_each(|queue| queue.close());
-        if timeout(FINISH_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} }).await.is_err() {
-            tracing::warn!("stopping before all notifications were delivered");
-            self.tasks.shutdown().await;
-        }
-    }
+    notifier
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use config::WebhookUrl;
+    use http_body_util::BodyExt as _;
+    use notify::delivery::MAIL_BYTES;
+    use notify::{Kind, Notification};
+
+    use super::*;
+
+    fn message(text: &str) -> Message {
+        Message { notifications: vec![Notification::new(Kind::Banned, 1, text)], ..Message::default() }
+    }
+
+    #[test]
+    fn only_a_status_that_may_change_is_retried() {
+        let result = |status: u16| webhook::check_status(&http::Response::builder().status(status).body(()).unwrap());
+        let is_retried =
+            [204, 302, 404, 429, 503].map(|status| result(status).err().map(|it| it.retry_after.is_some()));
+        assert_eq!(is_retried, [None, Some(false), Some(false), Some(true), Some(true)]);
+    }
+
+    #[tokio::test]
+    async fn the_request_for_google_chat_has_only_the_text() {
+        let webhook = Webhook::new(WebhookUrl::parse("https://chat.googleapis.com?key=1").unwrap());
+        let request = webhook.request(&message("hello")).unwrap();
+        assert_eq!(request.uri(), "/?key=1");
+        assert_eq!(request.into_body().collect().await.unwrap().to_bytes(), r#"{"text":"pingward: hello"}"#);
+    }
+
+    #[tokio::test]
+    async fn a_command_gets_the_message_as_data() {
+        let folder = tempfile::tempdir().unwrap();
+        let hook = |script| CommandHook::new(&["sh", "-c", script].map(String::from), folder.path()).unwrap();
+        let message = message("$(echo a) `echo b` \"; echo c");
+        hook("cat > input; printf %s \"$PINGWARD_TEXT\" > text").run(&message).await.unwrap();
+        let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
+        assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text(MAIL_BYTES)));
+        assert!(hook("exit 3").run(&message).await.unwrap_err().message.ends_with("status: 3"));
+    }
+}

@@ -14,6 +14,7 @@ pub const LISTS: &[&str] = &[
     "nodes",
     "nodes keys",
     "objections",
+    "outages",
     "owner nodes",
     "policy approvers",
     "pool",

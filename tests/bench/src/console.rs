@@ -1,4 +1,4 @@
-//! The console in Chromium, on a super with many real followers: first paint, scrolling, and the cost of a viewer.
+//! The console in Chromium, on a super with many real followers: first paint, growth, scrolling, and the cost of a viewer.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,6 +15,9 @@ use crate::process::SuperProcess;
 
 const PAGE_LOADS: usize = 5;
 const FIRST_PAINT: &str = "performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
+/// Screens with their address, and a text that they show once all their data has arrived.
+const SCREENS: [(&str, &str, &str); 2] =
+    [("first page", "", "Paid "), ("screen of the reward policy", "policies/reward", "Points in a round")];
 /// Scrolls the table by some pixels in each frame, and returns the times between the frames.
 const SCROLL: &str = "async (pixels) => {
     const [table, times] = [document.querySelector('.node-table'), []];
@@ -49,27 +52,40 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         eprintln!("SKIPPED: the console was not measured: run apt-get install chromium");
         return Ok(true);
     };
+    let small = with_network(options.count.div_ceil(10), options, |node| measure_screens(&chromium, node))?;
+    with_network(options.count, options, |node| measure(&chromium, node, small, options))
+}
+
+/// Calls `measure` for a super that has paid this number of followers.
+fn with_network<T>(count: u64, options: &Options, measure: impl FnOnce(&SuperProcess) -> Result<T>) -> Result<T> {
     let dir = tempfile::tempdir()?;
     let group = SuperProcess::group(None, dir.path(), options.round_ms, 1)?;
     let node = group.first().context("no super")?;
-    let _followers = FollowerProcess::start(options.count, &group)?;
-    try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(node.members()? >= options.count))?;
-    let ready = node.settled()? + 2;
+    let _followers = FollowerProcess::start(count, &group)?;
+    try_until(ATTACH_TIMEOUT, "all followers to be members", || Ok(node.members()? >= count))?;
+    let ready = node.settled()? + 3;
     try_until(ATTACH_TIMEOUT, "all members to be pinged", || Ok(node.settled()? >= ready))?;
-    println!("{} followers, rounds of {} ms", options.count, options.round_ms);
+    println!("\n{count} followers, rounds of {} ms", options.round_ms);
+    measure(node)
+}
 
+/// `small` has the times of the [`SCREENS`] with a tenth of the followers.
+fn measure(chromium: &Path, node: &SuperProcess, small: [f64; 2], options: &Options) -> Result<bool> {
+    let large = measure_screens(chromium, node)?;
     let url = format!("http://{}", node.rest);
-    let mut browser = Browser::start(&chromium)?;
+    let mut browser = Browser::start(chromium)?;
     let paint_ms = measure_loading(&mut browser, &url)?;
     let frame_ratio = measure_scrolling(&mut browser, &url, options.count)?;
     let member = browser.wait_for("document.querySelector('[role=cell] a').hash")?;
     drop(browser);
     let screens = ["#/", "#/nodes", member.as_str().context("no link to a node")?, "#/policies"];
-    let percent = measure_viewers(&chromium, node, &screens.map(|screen| format!("{url}/{screen}")), options)?;
+    let percent = measure_viewers(chromium, node, &screens.map(|screen| format!("{url}/{screen}")), options)?;
 
     println!("\ntargets");
     let targets = [
         print_target("first paint, median", paint_ms, 300.0, "ms"),
+        print_target("first page, against a tenth of the nodes", large[0] / small[0], 2.0, "x"),
+        print_target("policy's screen, against a tenth of the nodes", large[1] / small[1], 2.0, "x"),
         print_target("frame time, scrolling against resting, p95", frame_ratio, 1.5, "x"),
         print_target("share of a super's core, per viewer", percent, 1.0, "%"),
     ];
@@ -78,6 +94,25 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
 fn duration(ms: &Value) -> Result<Duration> {
     Ok(Duration::try_from_secs_f64(ms.as_f64().context("the browser returned no time")? / 1_000.0)?)
+}
+
+/// Returns the median time until each of the [`SCREENS`] is complete, ms.
+fn measure_screens(chromium: &Path, node: &SuperProcess) -> Result<[f64; 2]> {
+    let (mut browser, mut medians) = (Browser::start(chromium)?, [0.0; 2]);
+    print_head("screens with all their data, with an empty cache");
+    for ((name, address, text), median) in SCREENS.into_iter().zip(&mut medians) {
+        let has_data = format!("document.body?.innerText.includes('{text}') && !document.querySelector('[aria-busy]')");
+        let mut times = Samples::default();
+        for _ in 0..PAGE_LOADS {
+            browser.call("Network.clearBrowserCache", &json!({}))?;
+            browser.open(&format!("http://{}/livez", node.rest))?;
+            browser.open(&format!("http://{}/#/{address}", node.rest))?;
+            times.push(duration(&browser.wait_for(&format!("{has_data} && performance.now()"))?)?);
+        }
+        times.print(name);
+        *median = times.ms(50);
+    }
+    Ok(medians)
 }
 
 /// Returns the median time to the first paint, ms.

@@ -24,6 +24,7 @@ mod check_secret;
 mod cli;
 mod config_file;
 mod damage;
+mod decisions;
 mod demo;
 mod demo_screen;
 mod events;

@@ -2,6 +2,7 @@
 
 mod access;
 mod checks;
+mod decisions;
 mod history;
 mod owners;
 mod proxy;

@@ -29,6 +29,7 @@ mod lab;
 mod languages;
 mod manual;
 mod mirrors;
+mod outage_messages;
 mod payouts;
 mod policies;
 mod procedures;

@@ -139,9 +139,13 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     ("host/process/net", &["kernel", "wire", "store", "config", "api"]),
     ("host/http/rest", &["kernel", "wire", "store", "profile", "config", "api", "net"]),
-    ("host/process/server", &["kernel", "store", "config", "api", "net", "rest"]),
+    ("host/notify", &["kernel", "config", "api", "net", "rest"]),
+    ("host/process/server", &["kernel", "store", "config", "api", "net", "rest", "notify"]),
     ("host/roles/records", &["kernel", "wire", "store", "config", "api", "net", "rest"]),
-    ("host/roles/follower", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "records"]),
+    (
+        "host/roles/follower",
+        &["kernel", "wire", "store", "config", "api", "net", "rest", "notify", "server", "records"],
+    ),
     ("host/roles/bootstrap", &["wire", "config", "api", "net", "rest", "server"]),
     ("host/policies/compiler", &["kernel", "policy", "config", "net"]),
     (
@@ -150,7 +154,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     (
         "host/roles/supernode",
-        &["kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "net", "rest", "server", "compiler"],
+        &[
+            "kernel", "wire", "store", "policy", "probe", "raft", "config", "api", "net", "rest", "notify", "server",
+            "compiler",
+        ],
     ),
     ("host/http/routes", &["kernel", "wire", "store", "policy", "raft", "config", "api", "net", "rest", "supernode"]),
     (
@@ -165,6 +172,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "api",
             "net",
             "rest",
+            "notify",
             "server",
             "records",
             "follower",
@@ -177,7 +185,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "commands",
         ],
     ),
-    ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "server", "follower"]),
+    ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "notify", "server", "follower"]),
     ("host/follower-cli", &["kernel", "config", "net", "follower", "supernode", "node", "commands"]),
     (
         "host/cli",

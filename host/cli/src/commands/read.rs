@@ -3,6 +3,7 @@
 pub mod changes;
 pub mod explain;
 pub mod forecast;
+pub mod outages;
 pub mod queue;
 mod reproduce;
 pub mod rewards;

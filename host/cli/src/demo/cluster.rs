@@ -387,6 +387,7 @@ impl Cluster {
             Operate { by, reason: "typed by hand".into(), now_ms: part.group.now_ms(), operation, author: None };
         match part.group.propose(Command::Operate(operate)).await {
             Ok(Ok(Reply::From { round, .. })) => Ok(format!("accepted: it applies from round {round} on")),
+            Ok(Ok(Reply::Cancelled { .. })) => Ok("cancelled the scheduled change; the active policy stays".into()),
             Ok(Ok(Reply::Changed { count })) => {
                 let up = pluralize(&count, "node", "nodes");
                 Ok(format!("accepted: the new baseline is the {up} that answered in the last round"))

@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use config::CommandLine;
+use notify::delivery::{DeliveryError, MAIL_BYTES, Message};
 
-use super::message::MAIL_BYTES;
-use super::{DeliveryError, Message};
 use crate::external;
 
 /// A program that receives notifications.

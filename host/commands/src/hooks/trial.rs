@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use api::notify::{Kind, Notification};
 use api::problem::Code;
 use config::{Config, NotifyConfig};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use net::cluster_time::system_time_ms;
 use net::files::SOCKET_FILE;
+use notify::{Kind, Notification};
 use rest::hook_test::{HookReport, HookTest, ROUTE};
 use tokio::task::spawn_blocking;
 

@@ -10,12 +10,11 @@ use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
+use notify::delivery::{DeliveryError, Message, TEXT_BYTES};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::message::TEXT_BYTES;
-use super::{DeliveryError, Message};
 use crate::client::tls::Tls;
 
 /// Google Chat refuses a body with fields that it does not know.

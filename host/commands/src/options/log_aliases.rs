@@ -3,6 +3,7 @@
 
 /// The names of modules that log, in an earlier release and today. A submodule keeps its name unless it has a row.
 const ALIASES: &[(&str, &str)] = &[
+    ("commands::hooks", "notify::delivery"),
     ("node::alerts", "supernode::alerts"),
     ("node::announce", "net::announce"),
     ("node::group", "supernode::group"),
@@ -43,6 +44,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("pingward::commands::log_writer", "commands::options::log_writer"),
     ("pingward::commands::notify", "commands::owner::notify"),
     ("pingward::hooks", "commands::hooks"),
+    ("pingward::hooks", "notify::delivery"),
     ("supernode::routes", "routes"),
     ("supernode::routes::backup", "routes::cluster::backup"),
     ("supernode::routes::payouts", "routes::points::payouts"),
@@ -86,7 +88,7 @@ mod tests {
             assert!(logs("node=debug,warn", module, Level::DEBUG), "{module}");
         }
         assert!(!logs("node=debug,warn", "raft::group", Level::INFO));
-        assert!(logs("pingward", "commands::hooks::queue", Level::TRACE));
+        assert!(logs("pingward", "notify::delivery::queue", Level::TRACE));
     }
 
     #[test]

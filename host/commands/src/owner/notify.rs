@@ -18,7 +18,7 @@ use crate::options::output::OutputOptions;
 #[derive(Debug, Subcommand)]
 pub enum Notify {
     Test(Test),
-    Watch(watch::Watch),
+    Watch(Box<watch::Watch>),
 }
 
 impl Notify {

@@ -4,7 +4,8 @@ mod remove;
 mod set;
 mod text;
 
-use api::view::{self, NodeView, UptimeShare};
+use api::view::{self, NodeState, NodeView, UptimeShare};
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
 use kernel::members::list::is_member_name;
@@ -28,6 +29,7 @@ use crate::text::{note, print};
     after_help = "Examples:
   pingward nodes
   pingward nodes follower-1
+  pingward nodes --state down
   pingward nodes --open --standing warned
   pingward nodes --role validator
   pingward nodes --list mirrors --label country=DE
@@ -53,6 +55,9 @@ pub struct Nodes {
         default_missing_value = "true"
     )]
     open: Option<bool>,
+    /// Show only nodes in this state
+    #[arg(long, value_name = "STATE", value_parser = PossibleValuesParser::new(NodeState::ALL.map(NodeState::code)))]
+    state: Option<String>,
     /// Show only nodes with this standing
     #[arg(long, value_name = "STANDING", value_parser = ["good", "warned", "suspended", "banned", "probation"])]
     standing: Option<String>,
@@ -95,6 +100,7 @@ impl Nodes {
     fn filters(&self) -> String {
         let labels = LabelFilter::parameter(&self.label);
         let all = [
+            ("state", &self.state),
             ("standing", &self.standing),
             ("role", &self.role),
             ("name", &self.name),

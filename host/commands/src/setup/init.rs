@@ -289,6 +289,8 @@ impl NewNode {
                 values.insert("cluster.supers", self.named_supers());
             }
         }
+        // The default serves the programs that read the hooks of earlier releases.
+        values.insert("notify.audience", quoted(config::Audience::People.name()));
         for (key, value) in &self.options.set {
             let entries = || config::schema::schema().iter().filter(|entry| entry.roles.contains(&self.role));
             let entry = entries().find(|entry| entry.name == *key).ok_or_else(|| {

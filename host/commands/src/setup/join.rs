@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use api::notify::node_page;
 use api::text::format_utc;
+use api::text::node_page;
 use clap::Args;
 use config::{self, Config, PeerAddress, Role};
 use follower::role::messages::explain_admission;

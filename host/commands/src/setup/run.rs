@@ -8,7 +8,7 @@ use config::{self, Config};
 use server::{Options, PermanentFailure};
 
 use crate::failure::Failure;
-use crate::hooks::{Notifier, trial};
+use crate::hooks::{self, trial};
 use crate::options::logs::Logs;
 use crate::program::Program;
 
@@ -77,7 +77,8 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
     let runtime = runtime
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}"), "check this process's limits"))?;
     let ended = runtime.block_on(async {
-        let notifier = Notifier::start(&config.notify);
+        let state = (config.storage == config::Storage::Disk).then(|| config.data_dir.join(net::files::NOTIFIED_FILE));
+        let notifier = hooks::start(&config.notify, state.as_deref());
         let hook_test = Some(trial::for_node(&config));
         let ended = (program.run_node)(config, Options { notifications: notifier.sink(), hook_test, ..options }).await;
         notifier.finish().await;

@@ -4,7 +4,6 @@
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`events`] has the data of events.
-//! - [`notify`] has the notifications that hooks receive.
 //! - [`pool`] has the URLs of services, and the mirror list.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
@@ -22,7 +21,6 @@ pub mod events;
 pub mod header;
 pub mod key_token;
 pub mod kinds;
-pub mod notify;
 pub mod payload;
 pub mod period;
 pub mod pool;

@@ -68,6 +68,23 @@ pub fn parse_time(text: &str) -> Option<Timestamp> {
     })
 }
 
+/// The page with a node's explanation in the console at `super_url`.
+pub fn node_page(super_url: &str, node: &str) -> String {
+    format!("{super_url}/#/nodes/{node}")
+}
+
+/// The rest of a reason that begins with the standing, as those of policies often do. It continues "is warned" without
+/// repeating it: " after 2 misses" for "warned after 2 misses".
+pub fn without_standing<'a>(standing: &str, reason: &'a str) -> Option<&'a str> {
+    reason.strip_prefix(standing).filter(|rest| rest.is_empty() || rest.starts_with([' ', ':', ',', ';']))
+}
+
+/// A reason as it follows "is warned" or another standing: [`without_standing`], or else after a colon.
+pub fn after_standing(standing: &str, reason: Option<&str>) -> String {
+    let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { return String::new() };
+    without_standing(standing, reason).map_or_else(|| format!(": {reason}"), Into::into)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

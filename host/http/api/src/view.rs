@@ -88,6 +88,7 @@ pub use lists::{
 pub use node_detail::{BanNow, NodeDetail};
 pub use nodes::{
     NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, last_success_ms, other_view,
+    points_of,
 };
 pub use operators::{OperatorView, Operators, WhoAmI};
 pub use outages::{CauseCount, NodeOutage, OutageGroup, OutageList, OutageView, RecentOutages};

@@ -10,6 +10,7 @@ use store::StoreError;
 use crate::access::{AdminAuth, Caller, guard, whoami};
 use crate::capacity::Capacity;
 use crate::route_table::{Route, RouteTable};
+use crate::short_names::add_short_names;
 use crate::{
     Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, route, status,
     watch,
@@ -65,7 +66,8 @@ impl App {
         static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
         let served = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
         let router = guard::protect(other_roles::add_refusals(served, self), self);
-        layers::add_middleware(router.route(console::FILE_ROUTE, axum::routing::get(console::file)), self)
+        let router = router.route(console::FILE_ROUTE, axum::routing::get(console::file));
+        add_short_names(layers::add_middleware(router, self))
     }
 
     /// Maximum wait for capacity. It is well below the response timeout, so that the client receives `busy` in time.

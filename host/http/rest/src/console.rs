@@ -66,6 +66,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/check-trial.js",
     "parts/checks.js",
     "parts/days.js",
+    "parts/decisions.js",
     "parts/dialog.js",
     "parts/differences.js",
     "parts/download.js",

@@ -37,6 +37,7 @@ pub mod profiling;
 pub mod records;
 mod route_table;
 pub mod short_ids;
+mod short_names;
 pub mod signed;
 pub mod startup;
 mod status;

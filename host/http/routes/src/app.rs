@@ -18,6 +18,7 @@ use supernode::group::GroupError;
 use crate::nodes::pool::PoolCache;
 use crate::nodes::queue_order::QueueOrders;
 use crate::points::statement_trees::StatementTrees;
+use crate::policies::decisions::RewardCache;
 use crate::response::{Freshness, ReadResponse};
 use crate::round_cache::RoundCache;
 
@@ -31,6 +32,8 @@ pub struct Caches {
     pub pool: PoolCache,
     pub recent_outages: RoundCache,
     pub uptimes: RoundCache,
+    pub latest_decisions: RoundCache,
+    pub rewards: RewardCache,
     pub queue_orders: QueueOrders,
     pub statement_trees: StatementTrees,
 }

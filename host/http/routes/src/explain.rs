@@ -7,6 +7,7 @@
 
 mod advice;
 mod checks;
+mod claims;
 mod facts;
 mod listed;
 mod outages;
@@ -148,6 +149,7 @@ pub fn explain(
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
     let (outages, outages_7d) = outages::read(&outage_reader, store)?;
+    let claims = claims::read(store, node)?;
     // In a suspect round, the ban policy sees only the members that answered.
     let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
@@ -257,6 +259,7 @@ pub fn explain(
             ban_rounds: stored.ban_rounds,
             outages,
             outages_7d,
+            claims: claims::view(&claims, (node, &member), state),
             last_incident: stored.incident.map(Into::into),
             cause: None,
             advice: Vec::new(),

@@ -60,7 +60,8 @@ pub async fn node(
         match state.members.get(&node) {
             Some(member) => {
                 let detail = NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state);
-                let ban_round = (detail.ban.is_some() && detail.cause.is_some()).then_some(member.hot.excluded_at);
+                let is_unchecked = member.ban(state.meta.settled).is_some();
+                let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
                 Ok((ban_round, (state.member_tag(&node), detail)))
             }
             None => other()
@@ -69,7 +70,7 @@ pub async fn node(
         }
     });
     let (ban_round, mut read) = detail.await?.transpose()?.split();
-    // A banned member is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
+    // A banned follower is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
     if let Some(round) = ban_round {
         let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
         if let Ok(ReadResponse { body: Some(cause), .. }) = stored.await {

@@ -2,6 +2,8 @@
 
 pub mod activation;
 pub mod approvals;
+pub mod decisions;
+pub mod overview;
 pub mod shadow;
 pub mod stage;
 pub mod warnings;

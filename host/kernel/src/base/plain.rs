@@ -124,7 +124,12 @@ pub fn shortened(text: &str, max_bytes: usize) -> String {
 /// markup, so it becomes full-width characters. `&` is among them, because some chats decode `&#64;` before they look
 /// for mentions.
 pub fn for_chat(text: &str) -> String {
-    line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}")
+    let text =
+        line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}");
+    // Alerts name these sections of the config file. Before a space, a bracket begins no link.
+    ["reward", "ban", "signing", "check"]
+        .iter()
+        .fold(text, |text, slot| text.replace(&format!("\u{ff3b}policy.{slot}] "), &format!("[policy.{slot}] ")))
 }
 
 /// The [`line()`] of a text with a `'` before whatever spreadsheet programs would run as a formula. In many countries they

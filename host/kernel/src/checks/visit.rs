@@ -4,6 +4,7 @@
 //! accepts none matters only if no other does. Every check asks all addresses: if they took turns over the rounds, each
 //! pass at a good one would end the strikes for a broken one.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
@@ -96,8 +97,20 @@ pub struct Attempt {
     pub is_reached: bool,
     /// For each request, the last reply or the host's own verdict.
     pub replies: Vec<Result<Reply, Verdict>>,
+    /// The redirects that were followed, in their order.
+    pub redirects: Vec<Redirect>,
     /// Time from connecting to the end of the last reply, without lookups, µs; 0 if nothing was dialled.
     pub duration_us: u32,
+}
+
+/// A redirect that was followed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redirect {
+    /// The position of its request among those of the check.
+    pub request: usize,
+    pub status: u16,
+    /// Its target, with the placeholder instead of the secret.
+    pub url: String,
 }
 
 /// What a check got at all addresses, before the component has judged it.
@@ -114,7 +127,13 @@ pub struct Visit {
 /// A check that ended before anything was dialled.
 impl From<Verdict> for Visit {
     fn from(verdict: Verdict) -> Self {
-        let attempt = Attempt { address: None, is_reached: false, replies: [Err(verdict)].into(), duration_us: 0 };
+        let attempt = Attempt {
+            address: None,
+            is_reached: false,
+            replies: [Err(verdict)].into(),
+            redirects: Vec::new(),
+            duration_us: 0,
+        };
         Self { attempts: [attempt].into(), lookup_us: 0, was_resolved: false }
     }
 }

@@ -25,8 +25,8 @@ use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, LogIndex, Move, MoveCause, NodeId, Rejection, Reply, RoundId, Rule,
-    Settings, Standing, State,
+    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection, Reply,
+    RoundId, Rule, Settings, Standing, State,
 };
 
 /// The ban of a member.
@@ -43,11 +43,7 @@ pub struct Ban<'a> {
 impl Member {
     /// The member's ban; `None` if it is not banned. A ban that is over stays stored until the member joins again.
     pub fn ban(&self, settled: RoundId) -> Option<Ban<'_>> {
-        if self.hot.standing != Standing::Banned {
-            return None;
-        }
-        let until = self.hot.until;
-        Some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
+        self.imposed_ban(settled).filter(|_| self.hot.standing == Standing::Banned)
     }
 
     /// The ban that prevents the member from joining; `None` if there is none, or if it is over.
@@ -58,6 +54,20 @@ impl Member {
     /// Its standing, where a ban that is served as a suspension counts as a ban.
     pub const fn imposed_standing(&self) -> Standing {
         if self.hot.serves_ban { Standing::Banned } else { self.hot.standing }
+    }
+
+    /// Like [`Self::ban`], but also for a ban that is served as a suspension.
+    pub fn imposed_ban(&self, settled: RoundId) -> Option<Ban<'_>> {
+        if self.imposed_standing() != Standing::Banned {
+            return None;
+        }
+        let until = self.hot.until;
+        Some(Ban { until, reason: &self.profile.reason, is_over: settled >= until })
+    }
+
+    /// The standing that its moves name.
+    pub(crate) fn recorded_standing(&self, level: FeatureLevel) -> Standing {
+        if level.has(Rule::ListedBanMoves) { self.imposed_standing() } else { self.hot.standing }
     }
 
     /// Whether the settled round ends a ban that the member serves as a suspension.
@@ -88,8 +98,8 @@ impl State {
     /// Ends the ban of a member that is back, and starts its probation. Does nothing for a member without such a ban.
     pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
-        let from = member.hot.standing;
-        if from != Standing::Banned && !member.has_served_ban(self.meta.settled) {
+        let from = member.recorded_standing(self.meta.level);
+        if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
         }
         let starts_afresh = self.meta.level.has(Rule::FreshStartAfterBan);
@@ -290,8 +300,8 @@ impl State {
         fx: &mut Effects,
     ) {
         let Some(member) = self.members.get_mut(&node) else { return };
+        let from = member.recorded_standing(self.meta.level);
         let hot = &mut member.hot;
-        let from = hot.standing;
         let is_same = hot.standing == to && hot.until == until;
         hot.standing = to;
         hot.strikes = strikes;

@@ -338,7 +338,7 @@ impl<'a> Settlement<'a> {
                 round: self.settle.round,
                 now_ms: self.record.now_ms,
                 from,
-                to,
+                to: member.recorded_standing(self.meta.level),
                 strikes: decision.strikes,
                 until: if decision.until > RoundId(0) { Some(decision.until) } else { None },
                 reason: decision.reason.to_string(),

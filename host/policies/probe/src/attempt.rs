@@ -11,7 +11,7 @@ use kernel::checks::filter::Filter;
 use kernel::checks::hop::{Hop, NotFollowed};
 use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::secret::Secret;
-use kernel::checks::visit::{ADDRESSES_PER_FAMILY, Attempt, deciding_error, select_addresses};
+use kernel::checks::visit::{ADDRESSES_PER_FAMILY, Attempt, Redirect, deciding_error, select_addresses};
 use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -38,11 +38,17 @@ pub(crate) struct Plan<'a> {
 
 impl Plan<'_> {
     pub(crate) async fn attempt(&self, address: SocketAddr) -> Attempt {
-        let mut client =
-            Client { plan: self, address, began: Instant::now(), paused: Duration::ZERO, is_reached: true };
-        let mut replies = vec![client.fetch(&self.first).await];
+        let mut client = Client {
+            plan: self,
+            address,
+            began: Instant::now(),
+            paused: Duration::ZERO,
+            is_reached: true,
+            redirects: Vec::new(),
+        };
+        let mut replies = vec![client.fetch(0, &self.first).await];
         if let (Some(second), [Ok(_)]) = (&self.second, replies.as_slice()) {
-            let mut reply = client.fetch(second).await;
+            let mut reply = client.fetch(1, second).await;
             reply.iter_mut().for_each(Reply::mark_second);
             replies.push(reply);
         }
@@ -53,7 +59,13 @@ impl Plan<'_> {
             has_answer.send_replace(true);
         }
         let duration_us = micros(client.began.elapsed().saturating_sub(client.paused)).max(1);
-        Attempt { address: Some(address), is_reached: client.is_reached, replies, duration_us }
+        Attempt {
+            address: Some(address),
+            is_reached: client.is_reached,
+            replies,
+            redirects: client.redirects,
+            duration_us,
+        }
     }
 
     /// Ends when a silent address need not be awaited any longer. Otherwise a super with a broken route for IPv6 would
@@ -77,11 +89,12 @@ struct Client<'a> {
     /// The time that this machine has used for itself.
     paused: Duration,
     is_reached: bool,
+    redirects: Vec<Redirect>,
 }
 
 impl Client<'_> {
     /// The reply after all redirects that may be followed.
-    async fn fetch(&mut self, first: &Hop) -> Result<Reply, Verdict> {
+    async fn fetch(&mut self, request: usize, first: &Hop) -> Result<Reply, Verdict> {
         let (mut hop, mut addresses) = (Cow::Borrowed(first), vec![self.address]);
         loop {
             let mut reply = self.exchange(&hop, &addresses).await?;
@@ -93,7 +106,10 @@ impl Client<'_> {
                 Err(why) => Err(why),
             };
             match next {
-                Ok((next, found)) => (hop, addresses) = (Cow::Owned(next), found),
+                Ok((next, found)) => {
+                    self.redirects.push(Redirect { request, status: reply.status, url: next.url() });
+                    (hop, addresses) = (Cow::Owned(next), found);
+                }
                 Err(why) => {
                     reply.mark_not_followed(why);
                     return Ok(reply);

@@ -29,7 +29,7 @@ use kernel::checks::hop::Hop;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::secret::Secret;
 use kernel::checks::service::{Endpoint, Host};
-use kernel::checks::visit::{Conclusion, Visit, select_addresses};
+use kernel::checks::visit::{Conclusion, Redirect, Visit, select_addresses};
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use rustls_native_certs::CertificateResult;
@@ -78,6 +78,8 @@ pub struct Exchange {
     pub duration_us: u32,
     /// The address that answered, or else the one to which the verdict applies; `None` if nothing was dialled.
     pub address: Option<SocketAddr>,
+    /// The redirects that led to the reply.
+    pub redirects: Vec<Redirect>,
 }
 
 impl Exchange {
@@ -86,8 +88,10 @@ impl Exchange {
         let conclusion = visit.clone().conclude(judge);
         let Conclusion { result, address, request, .. } = conclusion;
         let attempt = visit.attempts.into_iter().find(|attempt| attempt.address == address);
-        let reply = attempt.and_then(|attempt| attempt.replies.into_iter().nth(request));
-        (Self { reply: reply.unwrap_or(Err(result.verdict)), duration_us: result.duration_us, address }, conclusion)
+        let (replies, mut redirects) = attempt.map(|attempt| (attempt.replies, attempt.redirects)).unwrap_or_default();
+        redirects.retain(|redirect| redirect.request == request);
+        let reply = replies.into_iter().nth(request).unwrap_or(Err(result.verdict));
+        (Self { reply, duration_us: result.duration_us, address, redirects }, conclusion)
     }
 }
 

@@ -24,6 +24,7 @@ use kernel::checks::service::{NAME_BYTES, Service};
 use kernel::policies::decide::Slot;
 use toml::de::DeValue;
 
+use crate::notify::Audience;
 use crate::read::Values;
 use crate::schema::{ConfigKey, Scope};
 use crate::types::{self, Type, component, millis, number, printable};
@@ -266,6 +267,9 @@ keys! {
         "URL that notifications are posted to as JSON, such as the webhook of a chat; empty = none";
     "notify.command" = [], NOTIFYING_ROLES, NOTIFY_COMMAND: Vec<String> = types::COMMAND_WORDS, in notify.command,
         "program and arguments that get notifications as JSON on standard input; runs in this file's folder";
+    "notify.audience" = "programs", NOTIFYING_ROLES, NOTIFY_AUDIENCE: Audience = types::AUDIENCE, in notify.audience,
+        "who reads the hooks: people get only messages with a text; programs also get each symptom of an outage at once, \
+         in a message without a text";
     "notify.kinds" = [], NOTIFYING_ROLES, NOTIFY_KINDS: Vec<String> = types::NOTIFICATIONS, in notify.kinds,
         "kinds of notifications to send, such as [\"banned\", \"objection\", \"alert\"]; empty = all";
 

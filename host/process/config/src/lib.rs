@@ -44,7 +44,7 @@ pub use checks::HealthConfig;
 pub use command::{CommandLine, ProcessGroup};
 pub use keys::{Config, DEFAULT_MAX_FOLLOWERS};
 pub use load::{EffectiveValue, FILE_BYTES, environment, explain, load, load_complete, parse};
-pub use notify::{Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
+pub use notify::{Audience, Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
 pub use parts::{Component, PolicySource, RecordsConfig, Storage, TlsFiles};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};
 pub use public_url::{PUBLIC_URL_BYTES, PublicUrlError, parse_public_url};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use http::Uri;
 use kernel::base::text::trim_copied;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The hooks of a node, and the notifications that they receive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +18,19 @@ pub struct NotifyConfig {
     pub folder: PathBuf,
     /// Names of the kinds to send; empty = all.
     pub kinds: Vec<String>,
+    pub audience: Audience,
+}
+
+kernel::named_enum! {
+    /// Who reads what the hooks get.
+    #[derive(Default)]
+    pub enum Audience {
+        /// They get each notification at once, if need be in a message without a text.
+        #[default]
+        Programs = "programs",
+        /// They get only messages with a text.
+        People = "people",
+    }
 }
 
 impl NotifyConfig {
@@ -98,7 +111,10 @@ pub(super) fn hide_secrets(line: &str, before: &str) -> String {
     // The list of a command can have several lines. Only its first line begins with a letter.
     let last_key = before.lines().rfind(|line| line.trim_start().starts_with(char::is_alphabetic)).unwrap_or_default();
     let is_command = key.contains("command") || key.trim().is_empty() && last_key.contains("command");
-    if !(is_about_hooks || is_command) || key.trim() == "kinds" || !line.contains(['/', '=', '"', '\'']) {
+    if !(is_about_hooks || is_command)
+        || ["kinds", "audience"].contains(&key.trim())
+        || !line.contains(['/', '=', '"', '\''])
+    {
         return line.into();
     }
     key.chars().chain(value.chars().map(|c| if c.is_alphanumeric() { '*' } else { c })).collect()
@@ -106,7 +122,7 @@ pub(super) fn hide_secrets(line: &str, before: &str) -> String {
 
 kernel::named_enum! {
     /// What a notification reports.
-    #[derive(PartialOrd, Ord, Serialize)]
+    #[derive(PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
     pub enum Kind {
         /// A node has an outage of more than one round.

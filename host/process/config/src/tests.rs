@@ -458,6 +458,7 @@ fn every_changed_node_setting_is_reported() {
             "notify.webhook" => "\"https://chat.example.org/a\"",
             "notify.command" | "notify.kinds" | "follower.health_command" => "[\"test\"]",
             "rest.public_addresses" | "rest.public_inputs" => "true",
+            "notify.audience" => "\"people\"",
             "rest.public" => "false",
             "rest.public_url" => "\"https://ward.example.org\"",
             "rest.tls_cert" => "\"a.pem\"\ntls_key = \"b.pem\"",

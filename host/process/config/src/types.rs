@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use kernel::checks::filter::Network;
 
 use crate::checks::parse_ports;
+use crate::notify::Audience;
 use crate::schema::{Kind, ListKind, TextKind};
 use crate::value::Value;
 use crate::web::parse_network;
@@ -69,6 +70,7 @@ pub const JSON: Type<String> = Type { kind: Kind::Json, convert: |value, _| Some
 pub const ROLE: Type<Role> = text(TextKind::Word(&Role::NAMES), |value, _| value.choose(&Role::ALL));
 pub const STORAGE: Type<Storage> =
     text(TextKind::Word(&["disk", "memory"]), |value, _| value.choose(&[Storage::Disk, Storage::Memory]));
+pub const AUDIENCE: Type<Audience> = text(TextKind::Word(&Audience::NAMES), |value, _| value.choose(&Audience::ALL));
 pub const KEEP: Type<bool> = text(TextKind::Word(&["all", "none"]), |value, _| value.choose(&[true, false]));
 pub const RAW: Type<bool> = text(TextKind::Word(&["operator", "open"]), |value, _| value.choose(&[false, true]));
 pub const NAME: Type<String> = text(TextKind::Name, |value, _| value.text().map(String::from));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use api::notify::Sink;
 use config::{Config, Role, Storage};
 use net::keys::{self, NodeKey};
 use net::listen::capacity::{peer_descriptors, rest_descriptors};
@@ -15,6 +14,7 @@ use net::listen::http::serve_https;
 use net::listen::{Gate, Limits};
 use net::network_faults::NetworkFaults;
 use net::tasks::{Tasks, infallible, run_until};
+use notify::Sink;
 use rest::bus::Events;
 use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::notify::condition::Condition;
-use api::notify::symptoms::{Failure, Symptoms};
-use api::notify::{Kind, Notification, Sink, Subject};
-use api::view::{Cause, CauseKind};
+use api::view::{Cause, CauseKind, NodeState};
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
 use kernel::round::Presence;
-use kernel::{NodeId, Standing};
+use kernel::{NodeId, RoundId, Standing};
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
+use notify::condition::Condition;
+use notify::senders::follower::{OwnOutages, Service};
+use notify::{Kind, Notification, Sink, Subject};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -24,6 +24,8 @@ use crate::role::{FollowerView, RejectionInfo};
 
 /// A follower without a super for this time is offline. A restart of a super takes less.
 const OFFLINE_AFTER: Duration = Duration::from_secs(60);
+/// The length of a round, until the follower has measured it.
+const USUAL_ROUND: Duration = Duration::from_secs(10);
 
 /// What the follower has reported.
 #[derive(Default, Serialize, Deserialize)]
@@ -33,27 +35,92 @@ struct Reported {
     #[serde(default)]
     service: ServiceAlerts,
     #[serde(default)]
-    symptoms: Symptoms,
+    outages: OwnOutages,
 }
 
 impl Reported {
-    /// Notes the next condition. An alert about the service is the one text about its failure.
-    fn update(&mut self, next: Condition, view: &FollowerView, subject: Subject<'_>) -> Vec<Notification> {
-        let mut all = self.service.update(view, subject);
-        let is_failing = self.service.is_unhealthy || failed_check(view).is_some();
-        let failure = if is_failing { Failure::Reported } else { Failure::None };
-        for mut change in next.changes_since(&self.condition, subject) {
-            // A failed check does not explain a lost contact.
-            let is_unexplained = change.kind == Kind::Offline && !self.service.is_unhealthy;
-            self.symptoms.classify(&mut change, if is_unexplained { Failure::None } else { failure });
-            all.push(change);
-        }
-        // No later text about the service would carry the end of the standing.
-        if !self.service.is_unhealthy && !self.service.fails_checks {
-            self.symptoms.reveal_standing();
-        }
+    /// Notes the next condition. `round` is the length of a round that has just ended.
+    fn update(
+        &mut self,
+        next: Condition,
+        view: &FollowerView,
+        round: Option<Duration>,
+        subject: Subject<'_>,
+    ) -> Vec<Notification> {
+        let mut alerts = self.service.update(view, subject);
+        // People read `down` and `up` instead, which follow the same rules as those of the supers.
+        alerts.iter_mut().for_each(|alert| alert.is_symptom = true);
+        let changes = next.changes_since(&self.condition, subject);
+        let round_ms = round.map(|round| round.as_millis() as u64);
+        alerts.extend(self.outages.update(changes, (service(view, &next), &next), round_ms, subject));
         self.condition = next;
-        all
+        alerts
+    }
+}
+
+fn service(view: &FollowerView, condition: &Condition) -> Service {
+    let status = view.status.as_ref().filter(|_| view.is_attached() && condition.standing != Standing::Banned);
+    let is_in_maintenance =
+        status.and_then(|it| it.state.as_ref()).is_some_and(|it| it.word == NodeState::Maintenance.name());
+    let state = if is_in_maintenance { NodeState::Maintenance } else { NodeState::Down };
+    let fails = |kind, text: String, is_lasting| Service::Fails {
+        cause: Cause { text, ..Cause::new(kind, None) },
+        is_lasting,
+        state,
+    };
+    let failed = status.and(view.checks()).filter(|own| checks::outcome(own) == CheckOutcome::Failed);
+    if let Some(Health::Failing(failure)) = &view.health {
+        let cause = Cause {
+            text: format!("answers no pings: {failure}"),
+            cure: "Repair the service.".into(),
+            ..Cause::new(CauseKind::NoAnswer, None)
+        };
+        return Service::Fails { cause, is_lasting: false, state };
+    }
+    match (&condition.offline, failed, status.map(|it| it.status.presence)) {
+        (Some(why), ..) => fails(CauseKind::NoConnection, format!("is offline: {why}"), true),
+        (None, Some(own), _) => {
+            let cause = Cause::new(CauseKind::FailedCheck, Some(&checks::reasons(own)));
+            let is_down = own.is_enforced || is_in_maintenance;
+            Service::Fails { cause, is_lasting: false, state: if is_down { state } else { NodeState::Up } }
+        }
+        (None, None, Some(Presence::Down)) => {
+            Service::Fails { cause: Cause::new(CauseKind::NoAnswer, None), is_lasting: false, state }
+        }
+        (None, None, Some(Presence::Up))
+            if view.checks().is_none_or(|own| checks::outcome(own) == CheckOutcome::Passed) =>
+        {
+            Service::Works
+        }
+        (None, None, Some(Presence::Up | Presence::Unknown) | None) => Service::Unknown,
+    }
+}
+
+/// Tells when a round has ended: at a status for a new round, or after a round's time if no super sends any.
+struct RoundClock {
+    last: Instant,
+    length: Duration,
+    /// The round of the last status.
+    round: Option<RoundId>,
+}
+
+impl RoundClock {
+    /// The length of the round that has ended since the last call.
+    fn tick(&mut self, view: &FollowerView, now: Instant) -> Option<Duration> {
+        let round = view.status.as_ref().map(|report| report.status.round).or(self.round);
+        let before = std::mem::replace(&mut self.round, round);
+        if before.is_some() && before.map(RoundId::next) == round {
+            self.length = (now - self.last).max(Duration::from_millis(100));
+        }
+        if before == round && (view.is_attached() || now < self.next()) {
+            return None;
+        }
+        self.last = now;
+        Some(self.length)
+    }
+
+    fn next(&self) -> Instant {
+        self.last + self.length
     }
 }
 
@@ -126,6 +193,7 @@ pub async fn run(
     let (mut file, mut reported) = JsonFile::open::<Reported>(file);
     let mut offline_at = None;
     let mut last_status = None;
+    let mut clock = RoundClock { last: Instant::now(), length: USUAL_ROUND, round: None };
     loop {
         let (view, now) = (views.borrow_and_update().clone(), Instant::now());
         let mut next = reported.condition.clone();
@@ -166,10 +234,13 @@ pub async fn run(
         next.offline =
             offline_at.and_then(|at| next.offline.take().or_else(|| (at <= now).then(|| offline_cause(&view))));
         let subject = Subject { node, name: Some(&name), time_ms: system_time_ms() };
-        reported.update(next, &view, subject).into_iter().for_each(|change| sink(change.linked_to(view.super_url())));
+        let changes = reported.update(next, &view, clock.tick(&view, now), subject);
+        changes.into_iter().for_each(|change| sink.send(change.linked_to(view.super_url())));
+        let next_round = (reported.outages.is_waiting() && !view.is_attached()).then(|| clock.next());
         last_status = view.status;
+        sink.store().await;
         file.store(&reported).await;
-        let wake_at = offline_at.filter(|at| *at > now);
+        let wake_at = offline_at.filter(|at| *at > now).into_iter().chain(next_round).min();
         tokio::select! {
             changed = views.changed() => if changed.is_err() { return; },
             () = sleep_until(wake_at.unwrap_or(now)), if wake_at.is_some() => {}
@@ -187,7 +258,7 @@ fn offline_cause(view: &FollowerView) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, mpsc};
+    use std::sync::mpsc;
 
     use kernel::{MemberStatus, Points, RoundId};
     use wire::message::FollowerStatus;
@@ -216,19 +287,17 @@ mod tests {
     }
 
     #[test]
-    fn the_alert_about_a_failed_check_is_the_only_text_until_a_ban() {
-        let mut reported = Reported::default();
-        let mut texts = |standing, outcome| -> Vec<Kind> {
-            let mut next = Condition::default();
-            next.standing = standing;
-            let all =
-                reported.update(next, &checked(standing, outcome), Subject { node: NODE, name: None, time_ms: 0 });
-            all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind).collect()
-        };
-        assert_eq!(texts(Standing::Warned, CheckOutcome::Failed), [Kind::Alert]);
-        assert_eq!(texts(Standing::Suspended, CheckOutcome::Failed), []);
-        assert_eq!(texts(Standing::Good, CheckOutcome::Passed), [Kind::Resolved]);
-        assert_eq!(texts(Standing::Banned, CheckOutcome::Failed), [Kind::Alert, Kind::Banned]);
+    fn a_service_that_flaps_is_damped_as_at_the_supers() {
+        let (mut reported, mut kinds) = (Reported::default(), Vec::new());
+        for (round, letter) in (1..).zip("xx....".repeat(12).chars()) {
+            let outcome = if letter == 'x' { CheckOutcome::Failed } else { CheckOutcome::Passed };
+            let supers = vec![crate::role::KnownSuper { address: "super:1".into(), key: None, attached: true }];
+            let view = FollowerView { supers, ..checked(Standing::Good, outcome) };
+            let subject = Subject { node: NODE, name: None, time_ms: round * 10_000 };
+            let all = reported.update(Condition::default(), &view, Some(USUAL_ROUND), subject);
+            kinds.extend(all.iter().filter(|sent| !sent.is_symptom).map(|sent| sent.kind));
+        }
+        assert_eq!(kinds, [Kind::Down, Kind::Up, Kind::Down, Kind::Up, Kind::Down, Kind::Up, Kind::Down]);
     }
 
     #[tokio::test]
@@ -258,7 +327,7 @@ mod tests {
             (checked(Standing::Suspended, CheckOutcome::Passed), Some("passes the checks of its service again".into())),
         ] {
             let (sent, received) = mpsc::channel();
-            let sink: Sink = Arc::new(move |notification| sent.send(notification.text).unwrap());
+            let sink = Sink::new(move |notification| sent.send(notification.text).unwrap());
             let (_, views) = watch::channel(view);
             run(NODE, "attic".into(), Some(file.clone()), views, sink).await;
             let expected = expected.map(|text: String| format!("attic (00000000) {text}"));

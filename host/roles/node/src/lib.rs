@@ -11,13 +11,13 @@ mod tests;
 
 use std::sync::Arc;
 
-use api::notify::Sink;
 use config::{Config, Role};
 use follower::role::FollowerFaults;
 use follower::{FollowerOptions, FollowerPart};
 use futures_util::future::BoxFuture;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
+use notify::Sink;
 use policy::Compiler;
 use records::RecordsPart;
 use rest::Context;

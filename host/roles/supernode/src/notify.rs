@@ -1,26 +1,24 @@
 //! The notifications of a super: changes of all members, and alerts.
 //!
-//! Every super tracks the [`members`], and only the leader sends. So a new leader continues where the former one stopped,
-//! and nothing is replicated for this. If the leader dies, its undelivered notifications are lost. Each super resolves
+//! Every super tracks the members, and only the leader sends. So a new leader continues where the former one stopped,
+//! and nothing is replicated for this. A leader that stops delivers the rest when it starts again. Each super resolves
 //! the alerts that it has sent, see [`open_alerts`].
 
-mod members;
 mod open_alerts;
 #[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::events::EventKind;
-use api::notify::{Notification, Sink};
 use api::view::{Alert, AlertCode, Cause, MemberChecks};
 use kernel::NodeId;
-use members::ReportedMembers;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use net::tasks::Tasks;
+use notify::senders::supers::ReportedMembers;
+use notify::{Notification, Sink};
 use open_alerts::{Change, Leader, OpenAlert, OpenAlerts};
 use raft::Group;
 use rest::Context;
@@ -49,9 +47,7 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
     let members_path = file.as_ref().map(|file| file.with_file_name(MEMBERS_FILE));
     let (mut members_file, mut members) = JsonFile::open::<ReportedMembers>(members_path);
     let (mut alerts_file, open) = JsonFile::open(file);
-    let url = part.public_url.clone();
-    let sink: Sink = Arc::new(move |notification| sink(notification.linked_to(url.as_deref())));
-    let mut reporter = Reporter::new(context.name.clone(), open, sink);
+    let mut reporter = Reporter { url: part.public_url.clone(), ..Reporter::new(context.name.clone(), open, sink) };
     let (group, checker) = (part.group.clone(), part.checks.clone());
     tasks.spawn_connection("notifications", async move {
         let mut ticks = tokio::time::interval(ALERT_INTERVAL);
@@ -61,6 +57,7 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
                 _ = ticks.tick() => {
                     if alerts.is_watching() {
                         reporter.report_alerts(alerts.firing(), leader(), Instant::now());
+                        reporter.sink.store().await;
                         alerts_file.store(&reporter.alerts.open()).await;
                     }
                 }
@@ -71,7 +68,7 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
                         continue;
                     }
                     Some(Update::Gap(_)) => reporter.has_lost_events = true,
-                    None => return members_file.store(&members).await,
+                    None => break,
                 },
             }
             // A round that ends during an election waits for its winner.
@@ -80,9 +77,12 @@ pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: S
                 reporter.send(group.read(|state| members.after_round(state)), leader);
             }
             if std::mem::take(&mut members.is_unsaved) {
+                reporter.sink.store().await;
                 members_file.store(&members).await;
             }
         }
+        reporter.sink.store().await;
+        members_file.store(&members).await;
     });
 }
 
@@ -101,6 +101,8 @@ fn about_event(members: &mut ReportedMembers, event: &Event, group: &Group, chec
 struct Reporter {
     name: String,
     sink: Sink,
+    /// The console to which notifications link.
+    url: Option<String>,
     alerts: OpenAlerts,
     /// Whether events were lost since the last reading of the alerts.
     has_lost_events: bool,
@@ -108,8 +110,10 @@ struct Reporter {
 
 impl Reporter {
     /// Creates the reporter of the super with this display name. `open` are the alerts of its previous run.
-    fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
-        Self { name, sink, alerts: OpenAlerts::new(open), has_lost_events: false }
+    fn new(name: String, mut open: Vec<OpenAlert>, sink: Sink) -> Self {
+        // Nobody has read these, so they are sent again if they still fire.
+        open.retain(|alert| sink.undelivered_alerts().all(|key| key != alert.key()));
+        Self { name, sink, url: None, alerts: OpenAlerts::new(open), has_lost_events: false }
     }
 
     fn report_alerts(&mut self, mut firing: Vec<Alert>, leader: Leader, now: Instant) {
@@ -119,14 +123,15 @@ impl Reporter {
         }
         for Change { kind, key, text } in self.alerts.update(&firing, leader, now) {
             let text = format!("{} on {}: {text}", kind.name(), self.name);
-            (self.sink)(Notification::new(kind, system_time_ms(), &text).of_alert(key));
+            self.sink
+                .send(Notification::new(kind, system_time_ms(), &text).of_alert(key).linked_to(self.url.as_deref()));
         }
     }
 
     /// Sends notifications about members, if this super leads.
     fn send(&self, notifications: impl IntoIterator<Item = Notification>, leader: Leader) {
         if leader == Leader::This {
-            notifications.into_iter().for_each(&*self.sink);
+            notifications.into_iter().for_each(|one| self.sink.send(one.linked_to(self.url.as_deref())));
         }
     }
 }

@@ -181,7 +181,6 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     tab.see(".stat", "paid out");
     tab.unfold("Earnings");
     tab.see(payment, address);
-    tab.see(".facts", "Claimed0");
     tab.open(&site.api, "changes?topic=points");
     tab.click("td a", "payout");
     tab.see("h1", "Payout 2027.01");

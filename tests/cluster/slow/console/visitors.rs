@@ -79,8 +79,8 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     tab.wait_for(
         r"!/super|round|follower|standing|validator|points|pool|polic|settings/i.test(document.title + document.body.innerText)",
     );
-    // The test can run at midnight.
-    tab.wait_for("[1, 2].includes(document.querySelectorAll('.days .day').length)");
+    // On its first day, a network has bars of rounds. A test that runs at midnight has two days.
+    tab.wait_for("document.querySelectorAll('.days .day').length > 1");
     let tones = "import('./console/parts/days.js').then(({ toneOfDay }) => [60e3, 20 * 3600e3].map(longest_pause_ms => \
         toneOfDay({ up: 9, down: 0, suspect: 0, out: 0, maintenance: 0, unknown: 0, longest_pause_ms }, [90, 50])))";
     assert_eq!(tab.0.evaluate(tones).unwrap(), json!(["good", "doubt"]), "a day that the supers missed is not green");

@@ -62,6 +62,7 @@ impl Report {
                 "truncated": reply.truncated,
             })
         });
+        let redirects = self.exchange.redirects.iter().map(|to| json!({ "status": to.status, "url": to.url }));
         let more = json!({
             "address": self.exchange.address,
             "name": self.description.name,
@@ -75,6 +76,7 @@ impl Report {
                 "headers": request.headers,
                 "bytes": request.body.len(),
             },
+            "redirects": redirects.collect::<Vec<_>>(),
             "reply": reply,
         });
         result_json(&self.view(), more)
@@ -90,6 +92,7 @@ impl Report {
         rows.extend((!request.body.is_empty()).then(|| ("", body_text(&request.body, false))));
         let has_name = matches!(self.url.endpoint.host, Host::Name(_));
         rows.extend(self.exchange.address.filter(|_| has_name).map(|address| ("address", address.to_string())));
+        rows.extend(self.exchange.redirects.iter().map(|to| ("redirect", format!("{} to {:.200}", to.status, to.url))));
         rows.extend(self.exchange.reply.as_ref().ok().and_then(|reply| Some(("reply", self.reply_text(reply)?))));
         rows.extend([
             ("value", self.verdict.value.to_string()),
@@ -188,7 +191,12 @@ mod tests {
             config: "{}".into(),
             seed: [0xab; 32],
             verdict: reply.as_ref().err().copied().unwrap_or(judged),
-            exchange: Exchange { reply, duration_us: 1_200, address: Some(([192, 0, 2, 1], 80).into()) },
+            exchange: Exchange {
+                reply,
+                duration_us: 1_200,
+                address: Some(([192, 0, 2, 1], 80).into()),
+                redirects: Vec::new(),
+            },
         }
     }
 

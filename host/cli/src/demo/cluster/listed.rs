@@ -14,9 +14,9 @@ use crate::failure::Failure;
 const LIST: &str = "demo";
 const LABEL: &str = "country";
 const COUNTRIES: [&str; 3] = ["DE", "FR", "DE"];
-const TITLE: &str = "Demo mirrors";
-const TEXT: &str = "Every mirror is checked in every round, and the fresh ones may get traffic. \
-    Those with a country come from a list, and run no program of ours.";
+const TITLE: &str = "pingward demo";
+const TEXT: &str = "A small network of other people's nodes. Its supers ping, pay and ban the followers, and its \
+    validators sign users' data. The nodes with a country come from a list, and run no program of ours.";
 
 /// A mirror of the demo's list.
 pub(super) struct ListedMirror {

@@ -3,24 +3,23 @@
 //! An event only says which nodes to read again. The notifications follow from the node's condition, so it does not
 //! matter which super answers, or whether events were missed.
 
-mod reported;
-
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use api::events::{EventKind, WarningEvent};
-use api::notify::{Kind, Notification, Sink};
 use api::problem::Code;
 use api::view::{MoveView, NodeDetail, OwnerEvent, Status};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use config::{NotifyConfig, parse_public_url};
+use config::{Audience, NotifyConfig, parse_public_url};
 use kernel::NodeId;
 use net::cluster_time::system_time_ms;
 use net::json_file::JsonFile;
 use net::retry::RetryDelay;
-use reported::Reported;
+use notify::delivery::select;
+use notify::senders::watcher::Reported;
+use notify::{Kind, Notification, Sink};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -28,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::HookOptions;
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
-use crate::hooks::{self, Notifier};
+use crate::hooks;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
@@ -52,7 +51,7 @@ const PAUSE_PER_NODE: Duration = Duration::from_millis(100);
 /// With --config, it uses the hooks in that file. With several --api, the next super is used when one fails.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  PINGWARD_NOTIFY__WEBHOOK=https://chat.example.org/hooks/TOKEN pingward notify watch follower-1 8a88e3dd
+  PINGWARD_NOTIFY__WEBHOOK=https://chat.example.org/hooks/TOKEN pingward notify watch follower-1 8a88e3dd --audience people
   pingward notify watch follower-1 --api http://10.0.0.1:8080 --api http://10.0.0.2:8080 -- ./page.sh")]
 pub struct Watch {
     /// Each node's key, at least 8 digits of it, or its name; the default is the follower of --config
@@ -64,7 +63,10 @@ pub struct Watch {
     /// Report only these kinds of notifications, separated by commas
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = PossibleValuesParser::new(Kind::NAMES))]
     kinds: Vec<String>,
-    /// Store the reported problems in this file, so that a restart neither repeats them nor misses their end
+    /// Who reads the hooks: people get only messages with a text, programs also get each symptom at once
+    #[arg(long, value_name = "WHO", value_parser = PossibleValuesParser::new(Audience::NAMES))]
+    audience: Option<String>,
+    /// Store the reported problems in this file and undelivered ones beside it, so that a restart repeats and loses nothing
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
@@ -85,10 +87,11 @@ impl Watch {
         if !self.kinds.is_empty() {
             config.kinds = self.kinds;
         }
+        config.audience = self.audience.as_deref().and_then(Audience::parse).unwrap_or(config.audience);
         let apis = self.connection.apis()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
-        let (file, mut reported) = JsonFile::open::<Reported>(self.state);
+        let (file, mut reported) = JsonFile::open::<Reported>(self.state.clone());
         let mut nodes = Ok(Vec::new());
         for api in &apis {
             nodes = find_nodes(api, &self.nodes, &reported).await;
@@ -99,7 +102,7 @@ impl Watch {
         reported.watch(nodes?);
         let listen = |kind| signal(kind).map_err(|error| Failure::plain(format!("cannot handle signals: {error}")));
         let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-        let notifier = Notifier::start(&config);
+        let notifier = hooks::start(&config, self.state.as_deref());
         let (sink, format) = (notifier.sink(), self.connection.output.output);
         let mut watcher =
             Watcher { reported, file, offline_after, config, sink, format, outage: None, super_url: None };
@@ -265,12 +268,15 @@ impl Watcher {
 
     async fn report(&mut self, notifications: Vec<Notification>) {
         notifications.into_iter().for_each(|notification| self.send(notification));
+        if let Some(sink) = &self.sink {
+            sink.store().await;
+        }
         self.file.store(&self.reported).await;
     }
 
     fn send(&self, notification: Notification) {
         let notification = notification.linked_to(self.super_url.as_deref());
-        let Some(notification) = hooks::select(&self.config, notification) else { return };
+        let Some(notification) = select(&self.config, notification) else { return };
         let Notification { kind, time_ms, text, link, .. } = &notification;
         let line = match self.format {
             Format::Json => format!("{}\n", json!(notification)),
@@ -281,7 +287,7 @@ impl Watcher {
             }
         };
         if let Some(sink) = &self.sink {
-            sink(notification);
+            sink.send(notification);
         }
         // The hooks must go on even if the output is closed or its disk is full.
         if let Err(failure) = print(&line) {

@@ -34,7 +34,11 @@ fn standing_text(node: &NodeView) -> String {
     if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
         return NONE.into();
     }
-    if node.ban_ended { "ban ended".into() } else { field(&node.standing) }
+    match (node.ban_ended, node.banned) {
+        (true, _) => "ban ended".into(),
+        (false, true) => "banned".into(),
+        (false, false) => field(&node.standing),
+    }
 }
 
 fn labels_text(node: &NodeView) -> String {

@@ -203,7 +203,7 @@ impl Cause {
         } else if facts.condition != Condition::Doubtful {
             return self;
         } else if self.is_failed_check() {
-            "The supers may be the cause. Test the service, and tell the operator if it works."
+            "The supers may be the cause. Test the service from another machine, with `pingward check`."
         } else {
             "The supers may be the cause. Check that the node runs, and tell the operator if it cannot reach them."
         };

@@ -9,8 +9,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{
-    Cause, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks, MoveView,
-    OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
+    Cause, EntryView, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks,
+    MoveView, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
 
 /// What was seen and decided about a member in a round, and what comes next.
@@ -78,6 +78,10 @@ pub struct Explanation {
     #[serde(default)]
     #[schema(required = true)]
     pub outages_7d: OutageSum,
+    /// Its claims and penalties, whichever round is explained.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub claims: Claims,
     /// Its current or latest loss of good standing, whichever round is explained; null if history has none.
     pub last_incident: Option<IncidentView>,
     /// What failed in the last settled round, or led to the member's ban, whichever round is explained; null if nothing did.
@@ -369,10 +373,21 @@ impl Advice {
     }
 }
 
+/// What left a member's balance by claims and by penalties.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Claims {
+    /// Total of its claims, without payouts.
+    pub claimed: i64,
+    /// Total of its penalties.
+    pub penalties: i64,
+    /// The last 5 of both, newest first, as far as they are among its latest 200 movements other than rewards.
+    pub latest: Vec<EntryView>,
+}
+
 /// Sentences about one subject, in parts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Section {
-    /// `now`, `outages`, `seen`, `checks`, `decided`, `keys` or `uptime`.
+    /// `now`, `outages`, `seen`, `checks`, `decided`, `keys`, `uptime` or `claims`.
     pub kind: Cow<'static, str>,
     /// The subject, without a time.
     pub title: String,

@@ -182,10 +182,15 @@ fn count_is(count: u64, what: &str) -> String {
 /// Why the verdict may be wrong.
 fn doubt(active: &ConditionCounts, is_suspect: bool) -> Option<String> {
     if is_suspect {
-        return Some("The last round is suspect: the supers may have missed answers.".into());
+        return Some(
+            "The last round is suspect: the fault may lie with the supers, or with something that many nodes share."
+                .into(),
+        );
     }
     if active.doubtful > 0 {
-        return Some("The supers may have missed the answers of the doubtful nodes.".into());
+        return Some(
+            "For the doubtful nodes, the fault may lie with the supers, or with something that they share.".into(),
+        );
     }
     let matters = 100 * active.unobserved > (100 - HEALTHY_PERCENT) * expected(active);
     matters.then(|| format!("The last round has no result for {}.", of_expected(active.unobserved, active)))

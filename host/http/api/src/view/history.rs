@@ -335,7 +335,8 @@ impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
     pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
         let began = MoveView::of(moved, state).caused_by(cause);
-        let ban = state.members.get(&state.latest_key(&moved.node)).and_then(|member| member.ban(state.meta.settled));
+        let ban =
+            state.members.get(&state.latest_key(&moved.node)).and_then(|member| member.imposed_ban(state.meta.settled));
         let ban = ban.filter(|ban| Some(ban.until) == moved.until);
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
     }

@@ -126,7 +126,7 @@ impl NodeDetail {
         let until_ms = until.map(|until| estimated_ms(RoundId(until), state));
         let reason = non_empty(&profile.reason);
         let maintenance = MaintenanceWindow::next(member, observation.now_ms, state);
-        let ban = member.ban(state.meta.settled).map(|ban| BanNow {
+        let ban = member.imposed_ban(state.meta.settled).map(|ban| BanNow {
             until_round: ban.until.0,
             until_ms: estimated_ms(ban.until, state),
             reason: reason.clone(),

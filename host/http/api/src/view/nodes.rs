@@ -81,6 +81,10 @@ pub struct NodeView {
     pub software: Option<String>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
     pub standing: Option<Cow<'static, str>>,
+    /// Whether it has a ban that is not over. A listed member then has the standing `suspended`, because it is still checked.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub banned: bool,
     /// Whether it is `banned`, but the ban's last round is settled. That standing stays until the member returns.
     #[serde(default)]
     #[schema(required = true)]
@@ -99,6 +103,10 @@ pub struct NodeView {
     #[serde(default)]
     #[schema(required = true)]
     pub expelled: bool,
+    /// The points that it has earned and not lost: its balance, and all that was claimed or paid out. Null for other roles
+    /// than followers.
+    #[serde(default)]
+    pub points: Option<i64>,
     /// The key that owns its points; null if that is its own key.
     pub owner: Option<String>,
     /// The address to which its points are paid out; null if it has none. `payouts.hide_addresses` can make it `hidden`.
@@ -176,6 +184,11 @@ pub(super) fn estimated_ms(round: RoundId, state: &State) -> u64 {
     if rounds_ago == 0 { state.round_end_ms(round) } else { state.meta.settled_ms.saturating_sub(ago_ms) }
 }
 
+/// The points by which members are ranked. A claim does not lower them.
+pub const fn points_of(member: &Member) -> i64 {
+    member.hot.earned.0.saturating_add(member.hot.claimed.0)
+}
+
 impl NodeView {
     /// Describes a member.
     pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
@@ -199,11 +212,13 @@ impl NodeView {
             version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
             standing: Some(hot.standing.name().into()),
+            banned: member.imposed_ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
             ban_ended: member.ban(state.meta.settled).is_some_and(|ban| ban.is_over),
             connected: is_connected(member, observation),
             queued: hot.queue_state.is_queued(),
             retired: member.retirement().is_some(),
             expelled: state.check_key(node) == Err(AdmissionError::Expelled),
+            points: Some(points_of(member)),
             owner: member.owner_key().map(|key| key.to_string()),
             payout_address: member.payout_address().map(|address| address.shown(!observation.hides_payout_address)),
             payout_address_refused: member.payout_address().is_some() && state.accepted_address(member).is_none(),

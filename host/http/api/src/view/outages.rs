@@ -60,12 +60,16 @@ impl OutageView {
             Some(_) if self.count > 1 => format!("on, {} times and for {length} in all", self.count),
             Some(_) => format!("for {length}"),
         };
-        let note = match (self.maintenance, self.doubtful) {
+        format!("{time}, it {}{}", self.cause.text, self.note())
+    }
+
+    /// What follows the cause.
+    pub const fn note(&self) -> &'static str {
+        match (self.maintenance, self.doubtful) {
             (true, _) => " (maintenance)",
             (false, true) => " (doubtful: the supers may be the cause)",
             (false, false) => "",
-        };
-        format!("{time}, it {}{note}", self.cause.text)
+        }
     }
 }
 
@@ -120,6 +124,10 @@ pub struct OutageGroup {
     pub maintenance: bool,
     /// Up to 3 causes, the most frequent one first.
     pub causes: Vec<CauseCount>,
+    /// Number of the outages with further causes.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub other_causes: u64,
     /// The outages of up to 5 of the nodes, by name.
     pub outages: Vec<NodeOutage>,
 }

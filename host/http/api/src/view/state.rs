@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Cause, CauseKind, MemberChecks, NodeView, non_empty};
-use crate::notify::after_standing;
+use crate::text::after_standing;
 
 kernel::named_enum! {
     /// A member's state. People read it with a space for `_`. Treat a state of a later release as `unknown`.
@@ -34,7 +34,7 @@ kernel::named_enum! {
         Maintenance = "maintenance",
         /// It has left the queue, and may return at any time.
         Absent = "absent",
-        /// The supers refuse it until its ban ends.
+        /// It gets neither traffic nor pay until its ban ends. The supers refuse a follower meanwhile.
         Banned = "banned",
         /// The supers refuse its protocol version.
         Outdated = "outdated",
@@ -62,8 +62,10 @@ impl NodeState {
         if member.is_dropped() {
             return Self::Dropped;
         }
-        // After the last round of a ban, the standing stays `banned` until the member connects again.
-        if member.ban(cluster.meta.settled).is_some_and(|ban| !ban.is_over) {
+        // After the last round of a ban, the standing stays `banned` until the member connects again. A listed member is
+        // still checked during its ban, and its failure matters more.
+        let is_failing = member.hot.serves_ban && cluster.facts_of(member).condition != Condition::Up;
+        if member.imposed_ban(cluster.meta.settled).is_some_and(|ban| !ban.is_over) && !is_failing {
             return Self::Banned;
         }
         if matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated) {
@@ -211,10 +213,8 @@ impl Subject<'_> {
         Some(match state {
             NodeState::Up => return None,
             NodeState::NoTraffic => self.why_no_traffic(),
-            NodeState::Suspended => {
-                let standing = member.imposed_standing();
-                format!("works, but was {standing}{}", reason(standing))
-            }
+            NodeState::Suspended => format!("works, but was suspended{}", reason(Standing::Suspended)),
+            NodeState::Banned if member.hot.serves_ban => format!("works, but was banned{}", reason(Standing::Banned)),
             NodeState::Down | NodeState::Doubtful => failure()?,
             NodeState::Maintenance => "is in maintenance that its owner has declared".into(),
             NodeState::Absent => self.why_absent(),

@@ -72,7 +72,7 @@ pub(super) fn kept_suspended(explanation: &Explanation, background: &Background)
     if background.exceptions.contains(&Exception::ServingBan) {
         None
     } else if verdict == Standing::Banned {
-        Some("A node from a list serves a ban as a suspension, so that its checks go on.".into())
+        Some("The checks of a node from a list go on during its ban.".into())
     } else if is_still_suspended && verdict != Standing::Suspended {
         Some("A node from a list stays suspended until its service passes again.".into())
     } else {

@@ -15,7 +15,7 @@ use kernel::settlement::judge::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::stored::RecentRound;
-use super::{Background, checks, facts, listed, outages, situation};
+use super::{Background, checks, claims, facts, listed, outages, situation};
 
 /// A longer config is only in the JSON, characters.
 const CONFIG_CHARS: usize = 400;
@@ -46,6 +46,7 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
         ("now", "Now".into(), None, situation::now(explanation, background)),
         ("outages", "Outages".into(), None, outages::sentences(explanation)),
         ("uptime", "Uptime".into(), None, uptime),
+        ("claims", "Claims and penalties".into(), None, claims::sentences(explanation)),
     ];
     let details = [
         ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),

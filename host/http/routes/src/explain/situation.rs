@@ -1,6 +1,6 @@
 //! A member's present situation in sentences.
 
-use api::notify::without_standing;
+use api::text::without_standing;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, KeyView, StateView};
 use kernel::Standing;
@@ -44,7 +44,8 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     }
     let mut text = facts::opening(&name, explanation, background);
     text.extend(state(&now.state));
-    let standing = standing_because(&now.standing, now.reason.as_ref());
+    let word = if background.serves_ban { Standing::Banned.name() } else { &now.standing };
+    let standing = standing_because(word, now.reason.as_ref());
     if background.standing == Standing::Good && facts::names_excuse(now, background) {
         text.push(format!("Meanwhile, {name} stays {standing}").into());
     } else {
@@ -98,9 +99,7 @@ fn consequence(now: &Situation, background: &Background) -> Option<Sentence> {
         _ if listed::is_left_out(now) => return None,
         (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
         _ if now.out => "It is absent, so it is neither pinged nor paid until it connects again.".into(),
-        (_, Some(end)) if background.serves_ban => {
-            until(&format!("It serves a ban as a suspension. {unpaid}. The ban ends after"), end).text(".")
-        }
+        (_, Some(end)) if background.serves_ban => until(&format!("{unpaid}. The ban ends after"), end).text("."),
         (_, None) if background.serves_ban => {
             "Its ban is over. The node returns on probation when it passes a check.".into()
         }

@@ -62,8 +62,10 @@ impl StoredRound {
         // Bans from before feature level 3 are only among the changes of standing.
         let latest = store.moves(Some(node), None, PAGE)?.items;
         let known = || bans.iter().map(|ban| &ban.moved).chain(&latest);
-        let standing = member.hot.standing;
-        let cause = known().filter(|moved| moved.to == standing && standing.is_worse_than(Standing::Good));
+        let standing = member.imposed_standing();
+        // Below feature level 9, history has the ban of a listed member as a suspension.
+        let is_cause = |moved: &Move| [standing, member.hot.standing].contains(&moved.to);
+        let cause = known().filter(|moved| is_cause(moved) && standing.is_worse_than(Standing::Good));
         let cause_round = cause.map(|moved| moved.round).max();
         let round = requested.or(cause_round).unwrap_or(settled);
 

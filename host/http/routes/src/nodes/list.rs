@@ -55,8 +55,8 @@ list_query! {
         pub connected: Option<bool>,
         /// The same as `connected`.
         pub open: Option<bool>,
-        /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, or a
-        /// field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
+        /// Sort by `name`, `role`, `standing`, `connected`, `joined_round`, `last_answer_ago_ms`, `failures_7d`, `points`,
+        /// or a field whose name ends with `_percent`, such as `uptime_day_percent` and `down_6h_percent`. A `-` before it
         /// reverses the order: `-connected` lists connected nodes first. Nodes without a value come last. The default
         /// is the order of the public keys. With `sort`, a node whose value changes meanwhile can be missing from the
         /// pages or occur twice.
@@ -229,7 +229,7 @@ pub const MAX_ROWS_READ: usize = 20_000;
 
 /// Lists the nodes of all roles that the cluster knows.
 ///
-/// Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=-connected` to list
+/// `/node_info` is a short name for this route. Members stay in the list after they have left. Use `connected=true` to leave them out, or `sort=-connected` to list
 /// them last.
 #[utoipa::path(get, path = "/v1/nodes", tag = "read", params(NodesQuery), responses((status = 200, body = Nodes)))]
 pub async fn nodes(

@@ -1,7 +1,7 @@
 //! Orders of the list of nodes other than that of the public keys.
 
 use api::problem::Problem;
-use api::view::last_answer_ms;
+use api::view::{last_answer_ms, points_of};
 use kernel::NodeId;
 use kernel::State as Cluster;
 
@@ -28,12 +28,13 @@ enum SortField {
     /// The uptime in the period with this index.
     Uptime(usize),
     Failures,
+    Points,
     /// The chance for the horizon with this index.
     Forecast(usize),
 }
 
 /// The fields, with their names in the list.
-const FIELDS: [(&str, SortField); 13] = [
+const FIELDS: [(&str, SortField); 14] = [
     ("name", SortField::Name),
     ("role", SortField::Role),
     ("standing", SortField::Standing),
@@ -44,6 +45,7 @@ const FIELDS: [(&str, SortField); 13] = [
     ("uptime_day_percent", SortField::Uptime(1)),
     ("uptime_month_percent", SortField::Uptime(2)),
     ("failures_7d", SortField::Failures),
+    ("points", SortField::Points),
     ("down_1h_percent", SortField::Forecast(0)),
     ("down_6h_percent", SortField::Forecast(1)),
     ("down_24h_percent", SortField::Forecast(2)),
@@ -84,6 +86,7 @@ impl Order {
             SortField::Failures => member
                 .and_then(|member| state.past(member))
                 .map(|past| SortValue::Number(past.failures_in_week().into())),
+            SortField::Points => member.and_then(|member| points_of(member).try_into().ok()).map(SortValue::Number),
             SortField::Forecast(horizon) => member
                 .and_then(|member| state.forecast(member).ok()?.get(horizon).copied())
                 .map(|chance| SortValue::Number(chance.into())),

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Problem;
-use api::view::{Cause, Conditions, HealthState, PoolHealth, StateView, non_empty};
+use api::view::{Cause, Conditions, HealthState, NodeState, PoolHealth, StateView, non_empty};
 use axum::extract::State;
 use kernel::checks::CheckMode;
 use kernel::members::{Member, labels};
@@ -31,6 +31,10 @@ pub struct PageNodes {
     pub not_up: Vec<NodeNotUp>,
     /// Number of all such members.
     pub not_up_total: u64,
+    /// Up to 20 members that serve and get no traffic, by name.
+    pub idle: Vec<IdleNode>,
+    /// Number of all such members.
+    pub idle_total: u64,
     /// The key of the label by which the page groups members; null if it has none.
     pub group_by: Option<String>,
     /// Up to 300 values of that label, in alphabetical order. A member whose label is a list counts
@@ -62,6 +66,20 @@ pub struct NodeNotUp {
     pub group: Option<String>,
 }
 
+/// A member that serves, and is banned, suspended or outside of the pool.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct IdleNode {
+    /// Its public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// The state for people.
+    #[serde(flatten)]
+    pub state: StateView,
+    /// When it can get traffic again, ms since 1970; null if no time ends its state. Rounds can be late.
+    pub until_ms: Option<u64>,
+}
+
 /// The members with one value of a label.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct NodeGroup {
@@ -69,11 +87,13 @@ pub struct NodeGroup {
     pub value: Option<String>,
     /// The members by their condition.
     pub conditions: Conditions,
+    /// Number of those that are up and get no traffic.
+    pub idle: u64,
     /// The verdict on these members, by the rule of the network's health.
     pub health: HealthState,
 }
 
-/// Returns the members that do not serve, with the causes, and counts the members by the page's label.
+/// Returns the members that do not serve or get no traffic, with the causes, and counts the members by the page's label.
 #[utoipa::path(get, path = "/v1/page/nodes", tag = "read", params(ReadQuery), responses((status = 200, body = PageNodes)))]
 pub async fn page_nodes(
     State(app): State<App>,
@@ -92,6 +112,8 @@ struct Tally {
     /// The first members that are not up, by the time when they last served and by name.
     not_up: BTreeSet<(Reverse<Option<u64>>, String, NodeId)>,
     not_up_total: u64,
+    idle: BTreeSet<(String, NodeId)>,
+    idle_total: u64,
     /// By the value in lower case, because filters ignore capitals too. Each group has the first spelling that was seen.
     groups: BTreeMap<Option<String>, GroupTally>,
 }
@@ -101,6 +123,7 @@ struct GroupTally {
     value: Option<String>,
     counts: ConditionCounts,
     in_pool: u64,
+    idle: u64,
 }
 
 impl GroupTally {
@@ -111,6 +134,7 @@ impl GroupTally {
         NodeGroup {
             value: self.value,
             conditions: self.counts.into(),
+            idle: self.idle,
             health: HealthState::of_group(&self.counts, pool),
         }
     }
@@ -133,6 +157,14 @@ impl Tally {
                 self.not_up.pop_last();
             }
         }
+        let is_idle = condition == Condition::Up && NodeState::of(node, member, state) != NodeState::Up;
+        if is_idle {
+            self.idle_total += 1;
+            self.idle.insert((member.profile.name.clone(), *node));
+            if self.idle.len() > MAX_NODES {
+                self.idle.pop_last();
+            }
+        }
         let Some(key) = group_key(state) else { return };
         let items = labels::items(member.label(key).unwrap_or_default());
         let mut values: BTreeMap<_, _> = items.map(|item| (Some(labels::normal_item(item)), Some(item))).collect();
@@ -143,6 +175,7 @@ impl Tally {
             let new_group = || GroupTally { value: spelling.map(str::to_owned), ..GroupTally::default() };
             let group = self.groups.entry(value).or_insert_with(new_group);
             group.counts.add(condition, 1);
+            group.idle += u64::from(is_idle);
             group.in_pool += u64::from(state.is_in_pool(member));
         }
     }
@@ -156,10 +189,22 @@ impl Tally {
                 name: non_empty(&member.profile.name),
                 state: StateView::of(node, member, checks.as_ref(), state),
                 condition: state.facts_of(member).condition.name().into(),
-                banned: member.ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
+                banned: member.imposed_ban(state.meta.settled).is_some_and(|ban| !ban.is_over),
                 cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
                 last_served_ms: state.last_served_ms(member),
                 group: group_key(state).and_then(|key| member.label(key)).map(str::to_owned),
+            })
+        };
+        let describe_idle = |node: &NodeId| {
+            let member = state.members.get(node)?;
+            let checks = observations.with_service(node, state).checks;
+            let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
+            let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.meta.settled);
+            Some(IdleNode {
+                node: node.to_string(),
+                name: non_empty(&member.profile.name),
+                state: StateView::of(node, member, checks.as_ref(), state),
+                until_ms: until.map(|round| state.round_end_ms(round)),
             })
         };
         let mut groups: Vec<_> = self.groups.into_values().collect();
@@ -168,6 +213,8 @@ impl Tally {
         PageNodes {
             not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
             not_up_total: self.not_up_total,
+            idle: self.idle.iter().filter_map(|(_, node)| describe_idle(node)).collect(),
+            idle_total: self.idle_total,
             group_by: group_key(state).map(str::to_owned),
             groups: groups.into_iter().take(MAX_GROUPS).map(|group| group.into_view(state)).collect(),
             groups_total,

@@ -70,6 +70,7 @@ fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
     }
     let mut causes: Vec<CauseCount> = causes.into_values().collect();
     causes.sort_by_key(|cause| Reverse(cause.count));
+    let other_causes = causes.iter().skip(MAX_CAUSES).map(|cause| cause.count).sum();
     causes.truncate(MAX_CAUSES);
     let lasting = outages().filter(|outage| outage.until_ms.is_none()).count() as u64;
     let group = OutageGroup {
@@ -80,6 +81,7 @@ fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
         doubtful: 2 * outages().filter(|outage| outage.kind == OutageKind::Doubtful).count() > rows.len(),
         maintenance: outages().all(|outage| outage.kind == OutageKind::Maintenance),
         causes,
+        other_causes,
         outages: Vec::new(),
     };
     rows.sort_by(|a, b| (&a.name, a.number).cmp(&(&b.name, b.number)));

@@ -10,7 +10,7 @@ use kernel::policies::decide::Slot;
 use kernel::replay::rehearsal::{Concern, Rehearsal};
 use policy::{TRIAL_TIME, Trial};
 use rest::capacity::blocking;
-use rest::input::QueryParams;
+use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
 use serde::Deserialize;
 use store::{Store, StoreError};
@@ -30,6 +30,8 @@ use crate::short_ids::{Origin, find_policy};
 pub struct WarningsQuery {
     /// Digest of a staged or previous policy, or at least 8 digits of it.
     pub digest: String,
+    /// How fresh the data must be; the default is `linearizable`.
+    pub read: Option<ReadLevel>,
 }
 
 /// Tries a stored policy again, with the cluster as it is now.
@@ -43,13 +45,14 @@ pub async fn warnings(
     PathParam(slot): PathParam<Slot>,
     QueryParams(query): QueryParams<WarningsQuery>,
 ) -> Result<ReadResponse<PolicyWarnings>, Problem> {
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let digest = find_policy(&app, Origin::Query("digest"), &query.digest).await?;
-    let config = app.read(Freshness::LOCAL, move |state| {
+    let config = app.read(freshness, move |state| {
         state.policies.get(&digest).filter(|row| row.slot == slot).map(|row| row.config.clone())
     });
     let config = config.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))?;
     let warnings = of_staged(&app, slot, digest, &config).await?;
-    app.read(Freshness::LOCAL, move |_| PolicyWarnings { warnings }).await
+    app.read(freshness, move |_| PolicyWarnings { warnings }).await
 }
 
 /// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.

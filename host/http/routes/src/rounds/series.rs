@@ -36,6 +36,46 @@ pub struct SeriesQuery {
     pub read: Option<ReadLevel>,
 }
 
+impl SeriesQuery {
+    pub(crate) fn window(&self) -> Result<Window, Problem> {
+        let (step, limit) = (u64::from(self.step.unwrap_or(1)), paging::limit(self.limit, HISTORY_PAGE)? as u64);
+        if !(1..=MAX_SERIES_ROUNDS).contains(&(step * limit)) {
+            let detail = format!("step: {step} times the limit {limit} is not from 1 to {MAX_SERIES_ROUNDS}");
+            let hint = "change `step` or `limit`; /v1/rounds has older rounds";
+            return Err(Problem::new(Code::BadQuery, detail).hint(hint));
+        }
+        Ok(Window { step, limit })
+    }
+}
+
+/// The latest `limit` buckets of `step` rounds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Window {
+    step: u64,
+    limit: u64,
+}
+
+impl Window {
+    /// The borders of the buckets are fixed, so that a plot keeps its shape when rounds are added.
+    pub(crate) const fn bucket_of(self, round: RoundId) -> u64 {
+        round.0.div_ceil(self.step)
+    }
+
+    /// Visits the rounds with their buckets and without their columns, oldest first.
+    pub(crate) fn read(self, store: &Store, mut visit: impl FnMut(u64, RoundRecord)) -> Result<(), StoreError> {
+        let last = store.rounds(None, 1)?.items.last().map_or(RoundId(0), |record| record.round);
+        let mut after = RoundId(self.bucket_of(last).saturating_sub(self.limit) * self.step);
+        while after < last {
+            let records = store.rounds(Some(Seek::After(after)), MAX_PAGE_ITEMS.into())?.items;
+            after = records.last().map_or(last, |record| record.round);
+            for record in records.into_iter().take_while(|record| record.round <= last) {
+                visit(self.bucket_of(record.round), record);
+            }
+        }
+        Ok(())
+    }
+}
+
 /// The latest rounds, in buckets.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct RoundSeries {
@@ -105,28 +145,14 @@ pub async fn round_series(
     State(app): State<App>,
     QueryParams(query): QueryParams<SeriesQuery>,
 ) -> Result<ReadResponse<RoundSeries>, Problem> {
-    let (step, limit) = (u64::from(query.step.unwrap_or(1)), paging::limit(query.limit, HISTORY_PAGE)? as u64);
-    if !(1..=MAX_SERIES_ROUNDS).contains(&(step * limit)) {
-        let detail = format!("step: {step} times the limit {limit} is not from 1 to {MAX_SERIES_ROUNDS}");
-        return Err(Problem::new(Code::BadQuery, detail).hint("change `step` or `limit`; /v1/rounds has older rounds"));
-    }
+    let window = query.window()?;
+    let read_store = move |store: &Store| {
+        let mut buckets = std::collections::BTreeMap::<u64, RoundBucket>::new();
+        window.read(store, |bucket, record| buckets.entry(bucket).or_default().add(&record))?;
+        Ok(buckets.into_values().collect())
+    };
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    app.history(freshness, move |store| read_buckets(store, step, limit), |buckets, _| RoundSeries { buckets }).await
-}
-
-fn read_buckets(store: &Store, step: u64, limit: u64) -> Result<Vec<RoundBucket>, StoreError> {
-    let last = store.rounds(None, 1)?.items.last().map_or(0, |record| record.round.0);
-    // The borders of the buckets are fixed, so that a plot keeps its shape when rounds are added.
-    let mut after = last.div_ceil(step).saturating_sub(limit) * step;
-    let mut buckets = std::collections::BTreeMap::<u64, RoundBucket>::new();
-    while after < last {
-        let records = store.rounds(Some(Seek::After(RoundId(after))), MAX_PAGE_ITEMS.into())?.items;
-        for record in records.iter().take_while(|record| record.round.0 <= last) {
-            buckets.entry(record.round.0.div_ceil(step)).or_default().add(record);
-        }
-        after = records.last().map_or(last, |record| record.round.0);
-    }
-    Ok(buckets.into_values().collect())
+    app.history(freshness, read_store, |buckets, _| RoundSeries { buckets }).await
 }
 
 /// A page of the rounds of one member.

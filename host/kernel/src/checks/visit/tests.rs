@@ -17,6 +17,7 @@ fn visit(words: &str) -> Visit {
         address: Some(([192, 0, 2, at], 80).into()),
         is_reached: !word.contains(['r', 'n', 'b']),
         replies: word.bytes().map(reply).collect(),
+        redirects: Vec::new(),
         duration_us: at.into(),
     });
     Visit { attempts: attempts.collect(), lookup_us: 0, was_resolved: true }

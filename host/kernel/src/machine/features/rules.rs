@@ -326,6 +326,8 @@ rules! {
     PayFlow = 9,
     /// A policy can import WASI, whose functions all fail.
     WasiImports = 9,
+    /// The moves of a listed member name its ban, although it serves the ban as a suspension.
+    ListedBanMoves = 9,
 }
 
 #[cfg(test)]

@@ -34,7 +34,10 @@ async fn a_refused_address_or_port_gets_no_packet() {
             for host in ["127.0.0.1", "a.example"] {
                 let endpoint = endpoint(&format!("{host}:{port}"));
                 let exchange = prober.exchange(transport, &endpoint, Some(&filter), SEED, &get(1), PATIENT).await;
-                assert_eq!(exchange, Exchange { reply: Err(verdict), duration_us: 0, address: None });
+                assert_eq!(
+                    exchange,
+                    Exchange { reply: Err(verdict), duration_us: 0, address: None, redirects: Vec::new() }
+                );
             }
         }
     }

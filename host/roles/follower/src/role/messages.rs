@@ -1,7 +1,7 @@
 //! Texts about a follower, for its log and its status.
 
 use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
-use api::notify::after_standing;
+use api::text::after_standing;
 use api::text::format_utc;
 use kernel::Standing;
 use kernel::base::format::{format_duration, rounds};

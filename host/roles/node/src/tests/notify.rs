@@ -1,8 +1,7 @@
-use std::sync::Arc;
 use std::time::Duration;
 
-use api::notify::condition::Condition;
-use api::notify::*;
+use ::notify::condition::Condition;
+use ::notify::*;
 use api::view::{NodeDetail, NodeView};
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, KnownSuper, RejectionInfo};
@@ -22,7 +21,13 @@ fn node() -> NodeId {
 
 fn sink() -> (Sink, mpsc::Receiver<Notification>) {
     let (sender, receiver) = mpsc::channel(100);
-    (Arc::new(move |notification| sender.try_send(notification).unwrap()), receiver)
+    // The tests of the crate `notify` cover the kinds about outages.
+    let receive = move |one: Notification| {
+        if ![Kind::Down, Kind::Up].contains(&one.kind) {
+            sender.try_send(one).unwrap();
+        }
+    };
+    (Sink::new(receive), receiver)
 }
 
 fn kinds(receiver: &mut mpsc::Receiver<Notification>) -> Vec<Kind> {
@@ -118,7 +123,7 @@ async fn a_follower_that_restarts_repeats_nothing_and_reports_the_end_of_its_pro
     let (folder, (sink, mut received)) = (tempfile::tempdir().unwrap(), sink());
     let mut run_for_two_minutes = async |view| {
         let (file, (views, view)) = (folder.path().join("notified.json"), watch::channel(view));
-        let running = tokio::spawn(follower::notify::run(node(), "attic".into(), Some(file), view, Arc::clone(&sink)));
+        let running = tokio::spawn(follower::notify::run(node(), "attic".into(), Some(file), view, sink.clone()));
         tokio::time::sleep(Duration::from_secs(120)).await;
         drop(views);
         running.await.unwrap();

@@ -4,8 +4,8 @@
 
 use std::time::{Duration, Instant};
 
-use api::notify::Kind;
 use api::view::{Alert, AlertCode, AlertScope};
+use notify::Kind;
 use serde::{Deserialize, Serialize};
 
 use crate::alerts::ALERT_DELAY;
@@ -41,7 +41,11 @@ pub(super) struct Change {
 
 impl OpenAlert {
     fn change(&self, kind: Kind, text: String) -> Change {
-        Change { kind, key: format!("{} {}", self.code, self.about), text }
+        Change { kind, key: self.key(), text }
+    }
+
+    pub(super) fn key(&self) -> String {
+        format!("{} {}", self.code, self.about)
     }
 
     fn is(&self, alert: &Alert) -> bool {

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Mutex};
 
-use api::notify::condition::Condition;
-use api::notify::{Kind, Subject};
 use api::view::{NodeDetail, NodeObservation};
 use kernel::members::owner::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
+use notify::condition::Condition;
+use notify::{Kind, Subject};
 use rest::bus::Events;
 
 use super::*;
@@ -15,7 +15,7 @@ use crate::test_cluster::TestCluster;
 fn reporter() -> (Reporter, impl Fn() -> Vec<Kind>) {
     let sent = Arc::new(Mutex::new(Vec::new()));
     let shared = Arc::clone(&sent);
-    let sink: Sink = Arc::new(move |notification| shared.lock().unwrap().push(notification.kind));
+    let sink = Sink::new(move |notification| shared.lock().unwrap().push(notification.kind));
     (Reporter::new("super".into(), Vec::new(), sink), move || std::mem::take(&mut *sent.lock().unwrap()))
 }
 

@@ -20,8 +20,10 @@ export const STATES = Object.keys(STATE_TONES);
 export const stateWord = (state) => state.replaceAll("_", " ");
 /** Whether a node no longer belongs to the network. Its last standing then means nothing. */
 export const hasLeft = ({ state }) => ["retired", "expelled", "dropped"].includes(state);
+/** A listed node serves its ban as a suspension, so that it is still checked. */
+export const standingOf = (node) => (node.banned ? "banned" : node.standing);
 /** The standing, if it adds something to the state. "Good" would mislead beside a node that is down. */
-export const notableStanding = (node) => !hasLeft(node) && !["good", node.state].includes(node.standing) && node.standing;
+export const notableStanding = (node) => !hasLeft(node) && !["good", node.state].includes(standingOf(node)) && standingOf(node);
 
 /** For the network, and for a group of nodes. */
 export const HEALTH_TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };

@@ -2,12 +2,17 @@
 
 import { html, useEffect, useRef } from "../vendor/preact.js";
 import uPlot from "../vendor/uplot.js";
-import { clock, compact, number, time } from "../lib/format.js";
-import { empty } from "./basics.js";
+import { clock, compact, count, duration, number, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
+import { Select, empty } from "./basics.js";
 import { theme } from "./shell.js";
 
 /** Lines differ in their dashes as well as in their colours. */
 const DASHES = [[], [7, 4], [2, 3], [12, 3], [1, 6]];
+export const MAX_LINES = DASHES.length;
+/** With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
+const PERIOD_ROUNDS = [120, 360, 2_160, 8_640];
 const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
 
 /** A canvas cannot read CSS variables, so an element resolves them. */
@@ -57,7 +62,25 @@ function shadeSuspect(plot, rows, color) {
   ctx.restore();
 }
 
-function createPlot(element, kind, lines, height, rows) {
+/** An upright line with a label for each mark. A label that would cover the one before it is left out. */
+function drawMarks(plot, marks, color) {
+  const { ctx, bbox } = plot;
+  const gap = 4 * devicePixelRatio;
+  let freeFrom = -Infinity;
+  ctx.save();
+  Object.assign(ctx, { fillStyle: color, font: `${12 * devicePixelRatio}px system-ui`, textAlign: "left", textBaseline: "top" });
+  for (const mark of marks) {
+    const [x, { width }] = [pixelOf(plot, mark), ctx.measureText(mark.label)];
+    if (x < bbox.left) continue;
+    ctx.fillRect(x, 0, devicePixelRatio, bbox.top + bbox.height);
+    const left = x + gap + width > ctx.canvas.width ? x - gap - width : x + gap;
+    if (left > freeFrom) ctx.fillText(mark.label, left, 0);
+    freeFrom = left + width;
+  }
+  ctx.restore();
+}
+
+function createPlot(element, kind, lines, height, rows, marks) {
   const color = (name) => () => resolveColor(element, name);
   const axis = { stroke: color("muted"), font: "12px system-ui", ticks: { show: false } };
   // Without a cursor, the legend shows the latest row.
@@ -66,7 +89,7 @@ function createPlot(element, kind, lines, height, rows) {
     width: element.clientWidth,
     height,
     ms: 1,
-    padding: [10, 28, 0, 0],
+    padding: [14, 28, 0, 0],
     cursor: { y: false, drag: { x: false } },
     legend: {
       markers: {
@@ -107,16 +130,21 @@ function createPlot(element, kind, lines, height, rows) {
         ...kind.series?.(color(line.color)),
       })),
     ],
-    hooks: { draw: [(plot) => shadeSuspect(plot, rows.current, resolveColor(element, "shade"))] },
+    hooks: {
+      draw: [
+        (plot) => shadeSuspect(plot, rows.current, resolveColor(element, "shade")),
+        (plot) => drawMarks(plot, marks.current, resolveColor(element, "text")),
+      ],
+    },
   };
   return new uPlot(options, [], element);
 }
 
-function Plot({ kind, rows, lines, height = 180 }) {
-  const [element, plot, latest] = [useRef(), useRef(), useRef()];
-  latest.current = rows;
+function Plot({ kind, rows, lines, marks = [], height = 180 }) {
+  const [element, plot, latest, latestMarks] = [useRef(), useRef(), useRef(), useRef()];
+  [latest.current, latestMarks.current] = [rows, marks];
   useEffect(() => {
-    plot.current = createPlot(element.current, kind, lines, height, latest);
+    plot.current = createPlot(element.current, kind, lines, height, latest, latestMarks);
     const resizes = new ResizeObserver(([{ contentRect }]) => {
       requestAnimationFrame(() => plot.current.setSize({ width: contentRect.width, height }));
     });
@@ -141,7 +169,7 @@ function Plot({ kind, rows, lines, height = 180 }) {
   return html`<div class="chart" ref=${element} role="img" aria-label=${lines.map(describe).join(" ")}></div>`;
 }
 
-/** `rows` have `round` and `time_ms`. Each of up to three `lines` has `label`, `color` and `value(row)`. */
+/** `rows` have `round` and `time_ms`, `lines` have `label`, `color` and `value(row)`, and `marks` have `time_ms` and `label`. */
 export const Chart = (props) =>
   props.rows.length < 2
     ? empty("There are too few rounds for a plot yet.")
@@ -152,3 +180,16 @@ export const BarChart = (props) => html`<${Plot} kind=${PERIODS} ...${props} />`
 
 /** A line with the mean per round of a field of `/v1/rounds/series`. */
 export const meanLine = (label, color, field) => ({ label, color, value: (bucket) => bucket[field] / bucket.rounds });
+
+/** The period that the address selects for a plot with this number of buckets: its rounds per bucket, and a field to change it. */
+export function usePeriod(query, buckets) {
+  const steps = PERIOD_ROUNDS.map((rounds) => rounds / buckets);
+  const step = steps.find((step) => step === Number(query.step)) ?? steps[0];
+  const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
+  const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
+  const select = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
+    options=${steps.map((step) => [step, `Last ${length(step * buckets)}`])} />`;
+  // Buckets from before a long pause of the supers would squeeze the others into a corner.
+  const within = (rows) => rows.filter(({ time_ms: ms }) => !roundMs || rows.at(-1).time_ms - ms <= 2 * step * buckets * roundMs);
+  return { step, select, within };
+}

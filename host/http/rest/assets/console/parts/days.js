@@ -1,8 +1,8 @@
-// One bar for each day, for the network and for a node; and the node's badge.
+// One bar for each day, for the network and for a node; and the node's badge. A young network has bars of rounds.
 
 import { html, useState } from "../vendor/preact.js";
 import { ROOT } from "../lib/api.js";
-import { duration, nodeName, percent } from "../lib/format.js";
+import { duration, nodeName, percent, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { useResource } from "../lib/resource.js";
 import { session } from "../lib/session.js";
@@ -16,6 +16,10 @@ const NODE_LIMITS = [99, 90];
 /** A day's text names a pause of the supers from this length on, and its bar shows one above `LONG_PAUSE_MS`. */
 const NAMED_PAUSE_MS = 600_000;
 const LONG_PAUSE_MS = 3_600_000;
+/** On its first day, a network has this number of bars for its latest rounds. */
+const ROUND_BARS = 60;
+/** The API reads no more rounds for a series. */
+const MAX_ROUNDS = 10_000;
 
 /** `parts` maps words to numbers of rounds. Returns a phrase for each part that is not empty. */
 function shares(parts, whole, phrase) {
@@ -67,7 +71,7 @@ export function toneOfDay({ up, down, suspect, out, maintenance, unknown, longes
   return isBelow(good, up, counted + maintenance) ? "info" : "good";
 }
 
-function Bars({ days, limits: [good, fair] }) {
+function Bars({ days, limits: [good, fair], unit = "Day", end = "today (UTC)" }) {
   const [selected, select] = useState(null);
   const last = days.length - 1;
   const text = describe(days[selected] ?? days[last]);
@@ -93,10 +97,10 @@ function Bars({ days, limits: [good, fair] }) {
       <div class="days" onPointerMove=${point} onPointerDown=${point}
         onPointerLeave=${(event) => event.pointerType === "mouse" && select(null)}>
         ${days.map((day, at) => bar(tones[at], day.up_percent, at === selected))}
-        <input type="range" aria-label="Day" aria-valuetext=${text} max=${last} value=${selected ?? last}
+        <input type="range" aria-label=${unit} aria-valuetext=${text} max=${last} value=${selected ?? last}
           onInput=${(event) => select(Number(event.target.value))} />
       </div>
-      <div class="legend days-axis"><span>${last > 0 && days[0].date}</span><span>today (UTC)</span></div>
+      <div class="legend days-axis"><span>${last > 0 && days[0].date}</span><span>${end}</span></div>
       <p class="days-text">${text}</p>
     </div>
     <div class="legend" aria-hidden="true">${key.map(([tone, share, label]) => html`<span>${bar(tone, share)}${label}</span>`)}</div>`;
@@ -111,12 +115,30 @@ const Days = ({ resource, trim, limits }) => html`<${Loaded} from=${resource}>
     ${total && uptimeNote(total) && trim(days).length > 1 && html`<p class="muted">All days: ${uptimeNote(total)}.</p>`}`}
 <//>`;
 
+/** A bucket of rounds in the form of a day. */
+function asDay({ time_ms: ms, conditions: { up, down, doubtful, maintenance, unobserved, out } }) {
+  const counted = up + down + doubtful + out;
+  const share = counted > 0 ? (100 * up) / counted : null;
+  return { date: time(ms), up, down, suspect: doubtful, out, maintenance, unknown: unobserved, up_percent: share };
+}
+
+function RecentRounds({ rounds }) {
+  // With a power of two, the borders of the bars rarely move.
+  const step = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, rounds / ROUND_BARS))), Math.floor(MAX_ROUNDS / ROUND_BARS));
+  const series = useResource(`v1/rounds/series?step=${step}&limit=${ROUND_BARS}`, { gapMs: Math.min(step, 30) * 1_000 });
+  return html`<${Loaded} from=${series}>
+    ${({ buckets }) => buckets.length > 0 && html`<${Bars} days=${buckets.map(asDay)} limits=${NETWORK_LIMITS} unit="Time" end="now" />`}
+  <//>`;
+}
+
 export function NetworkDays() {
   const resource = useDays();
   const { days, total } = resource.data ?? {};
   const uptime = total && html`<span><strong>${percent(total.percent)}</strong> since ${networkDays(days)[0].date}</span>`;
+  const known = days ? networkDays(days) : [];
+  const rounds = known.length === 1 && known[0].rounds;
   return html`<${Card} title="Uptime of the nodes" actions=${uptime}>
-    <${Days} resource=${resource} trim=${networkDays} limits=${NETWORK_LIMITS} />
+    ${rounds ? html`<${RecentRounds} rounds=${rounds} />` : html`<${Days} resource=${resource} trim=${networkDays} limits=${NETWORK_LIMITS} />`}
   <//>`;
 }
 

@@ -50,6 +50,8 @@ export function useExplanation(node, round) {
     node.cause?.cure,
     node.ban?.over,
     node.check?.outcome,
+    // A claim changes this difference.
+    node.points - node.earned,
   ];
   const latest = useResource(`${path} ${state}`, { load: () => get(path), gapMs: 60_000 });
   // The old text stays until the new one arrives, so that the page does not jump in every round.
@@ -90,8 +92,8 @@ function Sections({ sections, recent, round, isOpen }) {
   const section = ({ kind, title, time_ms: ms, sentences }) => html`<div key=${kind} class="sentences">
     <h3>${title} ${ms && html`<span class="muted">${time(ms)}</span>`}</h3>${sentences.map(sentence)}
   </div>`;
-  // The node's page has the uptime and the outages already.
-  const summary = sections.filter(({ kind, evidence }) => !evidence && !["uptime", "outages"].includes(kind));
+  // The node's page has the uptime, the outages and the claims already.
+  const summary = sections.filter(({ kind, evidence }) => !evidence && !["uptime", "outages", "claims"].includes(kind));
   return html`<div class="stack">
     <div class="columns">${summary.map(section)}</div>
     <details open=${isOpen}>

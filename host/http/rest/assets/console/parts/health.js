@@ -35,7 +35,7 @@ export function Health({ summary, isPlain }) {
   return html`<section class="health" aria-label="Health">${notice}</section>`;
 }
 
-export function Figures({ status, summary }) {
+export function Figures({ status, summary, hidesPoints }) {
   const round = useResource("v1/rounds?limit=1", { gapMs: 500 }).data?.rounds[0];
   const treasury = useResource("v1/accounts/treasury").data;
   const checks = status.service_checks;
@@ -48,6 +48,7 @@ export function Figures({ status, summary }) {
     <${Stat} label="Round" value=${status.round} note=${status.settled_ms && `settled at ${time(status.settled_ms)}`} />
     ${
       summary?.pays &&
+      !hidesPoints &&
       html`<${Stat} label="Points issued" value=${number(treasury && 0 - treasury.balance)}
       note=${round && `${number(round.issued)} in the last round`} />`
     }

@@ -2,7 +2,7 @@
 
 import { html, useEffect } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
-import { actor, count, number, percent, roundTrip, short, time } from "../lib/format.js";
+import { actor, count, percent, roundTrip, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { route } from "../lib/router.js";
 import { isOwnOnly, session } from "../lib/session.js";
@@ -90,7 +90,6 @@ function Service({ node, status }) {
 export const hasAccount = (node) => Boolean(!node.list || node.owner || node.earned || node.paid_out);
 
 function Earnings({ node }) {
-  const account = useResource(`v1/accounts/${node.node}`, { gapMs: 5_000 }).data;
   // A payout or a return changes this figure, and so reloads the list.
   const load = () => get(`v1/earnings?keys=${node.node}&by=month`);
   const payouts = useResource(`${node.node}/${node.paid_out}`, { load, gapMs: 60_000 }).data?.payouts;
@@ -98,8 +97,6 @@ function Earnings({ node }) {
     "Payout address": node.payout_address_refused
       ? html`${code(node.payout_address)} is not paid: it must be an Ethereum address`
       : (code(node.payout_address) ?? "none"),
-    "Lost to penalties": number(account?.penalties),
-    Claimed: number(account && account.claimed - account.paid_out),
   };
   return html`
     <${Facts} of=${facts} />

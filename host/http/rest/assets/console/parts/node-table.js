@@ -1,7 +1,7 @@
 // The table of nodes: its columns and orders. Only the rows in view are in the document.
 
 import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
-import { NONE, compareTexts, nodeName, percent, roundTrip, short } from "../lib/format.js";
+import { NONE, compareTexts, nodeName, number, percent, roundTrip, short } from "../lib/format.js";
 import { useFreshRows } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
 import { STATES } from "../lib/states.js";
@@ -37,6 +37,7 @@ const COLUMNS = {
   state: { title: "State", value: ({ state }) => state && STATES.indexOf(state), cell: ({ state }) => badge(state) },
   connection: field("Connection", "connected", connection),
   uptime: field("Uptime", "uptime", percent, "number"),
+  points: field("Points", "points", number, "number"),
   check: {
     title: "Check",
     style: "grows",
@@ -55,8 +56,8 @@ const COLUMNS = {
   rtt: field("Round trip", "rtt_us", roundTrip, "optional number"),
   version: field("Version", "software", titled, "optional number clipped"),
 };
-const SERVICE_COLUMNS = ["name", "url", "state", "uptime", "check", "labels", "version"];
-const FOLLOWER_COLUMNS = ["name", "key", "state", "uptime", "cause", "labels", "risk", "rtt", "version"];
+const SERVICE_COLUMNS = ["name", "url", "state", "uptime", "points", "check", "labels", "version"];
+const FOLLOWER_COLUMNS = ["name", "key", "state", "uptime", "points", "cause", "labels", "risk", "rtt", "version"];
 const OTHER_COLUMNS = ["name", "key", "connection", "version"];
 /** These stay without values, so that the table does not jump when the first node fails. */
 const STEADY_COLUMNS = ["check", "cause"];
@@ -65,7 +66,8 @@ const STEADY_COLUMNS = ["check", "cause"];
 export function columnsOf(nodes, hasChecks) {
   const memberColumns = hasChecks || nodes.some((node) => node.url) ? SERVICE_COLUMNS : FOLLOWER_COLUMNS;
   const names = nodes[0]?.role === "follower" ? memberColumns : OTHER_COLUMNS;
-  return names.filter((name) => STEADY_COLUMNS.includes(name) || nodes.some((node) => COLUMNS[name].value(node) != null));
+  const hasValue = (name, node) => (name === "points" ? node.points > 0 : COLUMNS[name].value(node) != null);
+  return names.filter((name) => STEADY_COLUMNS.includes(name) || nodes.some((node) => hasValue(name, node)));
 }
 
 /** Nodes without a value come last in both directions. Equal nodes stay in their order. */
@@ -85,8 +87,10 @@ export function sortNodes(nodes, sort) {
 
 function Heading({ name, sort }) {
   const order = sort === name ? "ascending" : sort === `-${name}` ? "descending" : undefined;
+  // A ranking begins with the most.
+  const [first, second] = name === "points" ? [`-${name}`, name] : [name, `-${name}`];
   return html`<div role="columnheader" data-column=${name} class=${COLUMNS[name].style} aria-sort=${order}>
-    <button onClick=${() => setQuery({ sort: sort === name ? `-${name}` : name })}>${COLUMNS[name].title}</button>
+    <button onClick=${() => setQuery({ sort: sort === first ? second : first })}>${COLUMNS[name].title}</button>
   </div>`;
 }
 
@@ -128,7 +132,7 @@ export function NodeTable({ rows, columns, total, sort, query }) {
   const firstKey = useFirstKey(first, shown.length);
   const row = (node, at) => html`<${Row} key=${firstKey + at} node=${node} index=${first + at} columns=${columns} />`;
   return html`
-    <div class="node-table ${columns.includes("check") ? "has-checks" : ""}" ref=${scroller} role="table" aria-label="Nodes"
+    <div class="node-table ${columns.includes("check") ? "has-checks" : ""} ${columns.includes("points") ? "has-points" : ""}" ref=${scroller} role="table" aria-label="Nodes"
       aria-rowcount=${rows.length + 1} tabindex="0" onScroll=${findTopRow}>
       <div role="row" aria-rowindex="1">
         ${columns.map((name) => html`<${Heading} name=${name} sort=${sort} />`)}

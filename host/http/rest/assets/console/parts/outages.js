@@ -45,6 +45,7 @@ function groupLength({ nodes, lasting, outages, from_ms: fromMs, until_ms: until
 function groupCause(group) {
   const { causes } = group;
   const texts = causes.map((cause) => (causes.length > 1 ? `${number(cause.count)} × ${cause.text}` : capitalize(cause.text)));
+  if (group.other_causes > 0) texts.push(`${number(group.other_causes)} × other causes`);
   return html`${texts.join("; ")} ${kindBadge(group)}`;
 }
 

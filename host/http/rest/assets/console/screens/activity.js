@@ -1,18 +1,15 @@
 // Rounds, points and bans, and what waits for an operator.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, count, duration } from "../lib/format.js";
+import { capitalize, count } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { setQuery } from "../lib/router.js";
 import { Attention } from "../parts/attention.js";
 import { Bans } from "../parts/bans.js";
-import { Card, Loaded, Page, Select } from "../parts/basics.js";
-import { Chart, meanLine } from "../parts/chart.js";
+import { Card, Loaded, Page } from "../parts/basics.js";
+import { Chart, meanLine, usePeriod } from "../parts/chart.js";
 import { Figures, Health } from "../parts/health.js";
 
 const BUCKETS = 120;
-/** Rounds per bucket. With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
-const STEPS = [1, 3, 18, 72];
 const stateLine = (state, color) => ({ label: capitalize(state), color, value: ({ nodes, rounds }) => nodes[state] / rounds });
 const PRESENCE = [
   stateLine("up", "good"),
@@ -22,19 +19,12 @@ const PRESENCE = [
   stateLine("unknown", "muted"),
 ];
 
-/** Leaves out the buckets from before a long pause of the supers, which would squeeze the others into a corner. */
-const within = (buckets, periodMs) => buckets.filter(({ time_ms: ms }) => !periodMs || buckets.at(-1).time_ms - ms <= 2 * periodMs);
-
 export default function Activity({ status, query }) {
-  const step = STEPS.find((step) => step === Number(query.step)) ?? 1;
+  const { step, select: period, within } = usePeriod(query, BUCKETS);
   const series = useResource(`v1/rounds/series?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
-  const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
   const summary = useResource("v1/followers/summary");
-  const length = (rounds) => (roundMs ? duration(rounds * roundMs) : count(rounds, "round"));
-  const period = html`<${Select} label="Period" value=${step} onChange=${(step) => setQuery({ step })}
-    options=${STEPS.map((step) => [step, `Last ${length(step * BUCKETS)}`])} />`;
   const chart = (lines, height) => html`<${Loaded} from=${series}>
-    ${({ buckets }) => html`<${Chart} rows=${within(buckets, step * BUCKETS * roundMs)} lines=${lines} height=${height} />`}
+    ${({ buckets }) => html`<${Chart} rows=${within(buckets)} lines=${lines} height=${height} />`}
   <//>`;
   const sizes = [
     count(summary.data?.counts.total ?? status.members, "node"),

@@ -6,7 +6,7 @@ import { capitalize, count, nodeName, number, percent, short, time } from "../li
 import { labelValues } from "../lib/labels.js";
 import { addToMyNodes, canAddToMyNodes, isInMyNodes, myNodes } from "../lib/my-nodes.js";
 import { useResource } from "../lib/resource.js";
-import { hasLeft, notableStanding } from "../lib/states.js";
+import { hasLeft, notableStanding, standingOf } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
 import { readmit } from "../parts/access-actions.js";
 import { Card, Loaded, Notice, Page, Stat, code, labelLink, listLink, toneOf, urlLink } from "../parts/basics.js";
@@ -18,6 +18,7 @@ import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
+import { Table } from "../parts/table.js";
 
 /** The causes of advice on how to get paid. */
 const PAY_ADVICE = ["payout_address", "unclaimed", "verify"];
@@ -82,10 +83,24 @@ function Pay({ node }) {
   return html`<${Stat} label="Balance today" value=${number(node.earned)} note=${note ? `points; also ${note}` : "points"} />`;
 }
 
+const CLAIM_COLUMNS = {
+  Time: (entry) => time(entry.time_ms),
+  What: (entry) => html`${capitalize(entry.kind)}${entry.reason && html`: <q>${entry.reason}</q>`}`,
+  Points: (entry) => number(entry.points),
+};
+
+function Claims({ claimed, penalties, latest }) {
+  const totals = html`<span class="muted">In all: ${number(claimed)} claimed, ${number(penalties)} lost to penalties</span>`;
+  return (
+    claimed + penalties > 0 &&
+    html`<${Card} title="Claims and penalties" actions=${totals}><${Table} rows=${latest} columns=${CLAIM_COLUMNS} numbers=${["Points"]} /><//>`
+  );
+}
+
 function Member({ node, round, status }) {
   const days = useDays(node);
   const explanation = useExplanation(node, round);
-  const { advice = [], outages = [], now } = explanation.data ?? {};
+  const { advice = [], outages = [], claims, now } = explanation.data ?? {};
   const needsAction = node.state !== "up" || node.standing !== "good";
   // The explanation is read rarely, so the length of a lasting outage comes from the node.
   const freshOutages = outages.map((outage) => (outage.round === node.outage?.round ? node.outage : outage));
@@ -104,6 +119,7 @@ function Member({ node, round, status }) {
     <${NodeDays} days=${days} />
     <${LatestOutages} outages=${freshOutages} evidence=${({ round }, text) => explainButton(round, text)}
       all=${html`<a href="#/outages?node=${node.node}">All outages</a>`} />
+    ${claims && html`<${Claims} ...${claims} />`}
     ${!needsAction && adviceCard}
     <${Folds} node=${node} round=${round} explanation=${explanation} status=${status} />`;
 }
@@ -162,7 +178,7 @@ export default function Node({ status, item, query }) {
   const actions = isMember && [
     html`<${MyNodesButton} key="mine" node=${node} />`,
     !hasLeft(node) && ["banned", "suspended"].includes(node.standing) && actionButton(liftBan(node), "primary"),
-    !hasLeft(node) && node.standing !== "banned" && actionButton(ban(node)),
+    !hasLeft(node) && standingOf(node) !== "banned" && actionButton(ban(node)),
     actionButton(node.expelled ? readmit(node.node) : expel(node)),
   ];
   const round = Number(query.round) || null;

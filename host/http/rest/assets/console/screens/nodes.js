@@ -7,7 +7,7 @@ import { reload } from "../lib/live.js";
 import { MAX_NODES, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
 import { isOwnOnly, session } from "../lib/session.js";
-import { STATES, hasLeft, stateWord } from "../lib/states.js";
+import { STATES, hasLeft, standingOf, stateWord } from "../lib/states.js";
 import { useStore } from "../lib/store.js";
 import { Failure, Loaded, Notice, Page, STANDINGS, Search, Select, code, empty } from "../parts/basics.js";
 import { NodeTable, columnsOf, sortNodes } from "../parts/node-table.js";
@@ -18,6 +18,7 @@ const STATE_OPTIONS = [
   ["", "Any state"],
   ["in-pool", "in the pool"],
   ["not-up", "not up"],
+  ["idle", "works without traffic"],
   ...STATES.map((state) => [state, stateWord(state)]),
 ];
 
@@ -25,6 +26,7 @@ function hasState(node, wanted) {
   if (wanted === "in-pool") return node.in_pool;
   // These are the nodes that the first page counts as not up.
   if (wanted === "not-up") return !["up", "unobserved"].includes(node.condition) && !hasLeft(node);
+  if (wanted === "idle") return node.condition === "up" && node.state !== "up" && !hasLeft(node);
   return node.state === wanted;
 }
 
@@ -39,7 +41,7 @@ function filterNodes(nodes, { q = "", state, standing, list, label, class: wante
   return nodes.filter(
     (node) =>
       (!state || hasState(node, state)) &&
-      (!standing || (hasLeft(node) ? node.state : node.standing) === standing) &&
+      (!standing || (hasLeft(node) ? node.state : standingOf(node)) === standing) &&
       (!wantedClass || classes.get(node.node) === wantedClass) &&
       (!list || node.list?.name === list) &&
       (!label || hasLabel(node, label)) &&

@@ -1,4 +1,4 @@
-// The policies of one slot: what decides, what comes next, and what it costs.
+// The policies of one slot: what they decided, what decides, what comes next, and what it costs.
 
 import { html } from "../vendor/preact.js";
 import { capitalize, compact, count, nodeName, policyName, short, time } from "../lib/format.js";
@@ -9,6 +9,7 @@ import { Card, Facts, Loaded, Page, badge, code, empty, nodeLink, withCode } fro
 import { ChangedValues } from "../parts/changed-values.js";
 import { Chart, meanLine } from "../parts/chart.js";
 import { CheckSteps } from "../parts/check-steps.js";
+import { DecisionsOverTime, Refusals } from "../parts/decisions.js";
 import { actionButton } from "../parts/dialog.js";
 import { Differences } from "../parts/differences.js";
 import { activate, decidesRounds, rollBack, shadow, slotOf, stage } from "../parts/policy-actions.js";
@@ -82,12 +83,17 @@ function Cost({ slot, members }) {
   <//>`;
 }
 
-function Slot({ slot, view, status }) {
+const SigningDecisions = () => html`<${Refusals} summary=${useResource("v1/records/summary")} />`;
+
+function Slot({ slot, view, status, query }) {
   const { active, scheduled, previous } = view;
   const activateButton = (policy) =>
     isApproved(policy) && actionButton(activate(slot, policy), policy.builtin || !active ? "" : "primary");
+  // A rollback undoes one step: while a change is only scheduled, it cancels that change.
+  const cancels = scheduled && (scheduled.cancellable || !previous || view.rolled_back);
   const previousAction =
-    previous && (view.rolled_back ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
+    previous && (view.rolled_back || cancels ? activateButton(previous) : isApproved(previous) && actionButton(rollBack(slot)));
+  const hasDecided = active || previous;
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
   const isReplaced = ({ digest }) => view.failures.some((failure) => failure.replaced && failure.digest === digest);
   const stateOf = (policy) => (isReplaced(policy) ? "failed" : policy.builtin ? "built in" : "staged");
@@ -107,12 +113,13 @@ function Slot({ slot, view, status }) {
       <p class="muted">This is the latest fault of each kind. An activation or a rollback empties the list.</p>
     <//>`
     }
+    ${hasDecided && (slot === "signing" ? html`<${SigningDecisions} />` : html`<${DecisionsOverTime} slot=${slot} query=${query} />`)}
     ${slot === "check" && html`<${CheckSteps} view=${view} status=${status} />`}
     ${(active || slot !== "check") && html`<${Policy} slot=${slot} policy=${active} state="active" />`}
     ${
       scheduled &&
       html`<${Policy} slot=${slot} policy=${scheduled.policy} state="scheduled"
-      actions=${(!previous || view.rolled_back) && actionButton(rollBack(slot))}
+      actions=${cancels && actionButton(rollBack(slot))}
       note="It decides from round ${scheduled.round}${cause}. The last settled round is ${status.round}." />`
     }
     ${
@@ -123,8 +130,8 @@ function Slot({ slot, view, status }) {
     ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
     ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
-      ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
       ${(active || view.faults_total > 0) && faults}
+      ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
     </div>`;
 }
 
@@ -144,7 +151,7 @@ function SlotLink({ slot, view, isCurrent }) {
   </a>`;
 }
 
-export default function Policies({ status, item }) {
+export default function Policies({ status, item, query }) {
   const slot = Object.hasOwn(SLOTS, item) ? item : "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
   const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), slot === "check" ? "" : "primary");
@@ -154,7 +161,7 @@ export default function Policies({ status, item }) {
         <nav class="slots" aria-label="Slots">
           ${Object.keys(SLOTS).map((name) => html`<${SlotLink} slot=${name} view=${slotOf(data, name)} isCurrent=${name === slot} />`)}
         </nav>
-        <${Slot} slot=${slot} view=${slotOf(data, slot)} status=${status} />`}
+        <${Slot} slot=${slot} view=${slotOf(data, slot)} status=${status} query=${query} />`}
     <//>
   <//>`;
 }

@@ -5,6 +5,7 @@ import { compareTexts, count, nodeName, number, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { alertNotice } from "../parts/attention.js";
 import { Card, Loaded, Notice, Page, Search, Stat, code, connection, nodeLink } from "../parts/basics.js";
+import { Refusals } from "../parts/decisions.js";
 import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
 import { Table } from "../parts/table.js";
 
@@ -16,7 +17,6 @@ const VALIDATOR_COLUMNS = {
   Stored: (row) => number(row.records_stored),
   Missing: (row) => number(row.records_missing),
 };
-const REFUSAL_COLUMNS = { Reason: (row) => row.reason, Records: (row) => number(row.records) };
 
 const byName = (a, b) => compareTexts(nodeName(a), nodeName(b));
 
@@ -35,11 +35,7 @@ function Flow({ status }) {
       <${Stat} label="Refused" value=${number(set?.refused)} note="in all" />
     </div>
     <div class="columns">
-      <${Card} title="Refused, by reason" actions=${flow?.examined > 0 && note(`among the latest ${count(flow.examined, "record")}`)}>
-        <${Loaded} from=${summary}>
-          ${() => html`<${Table} rows=${flow.refusals} columns=${REFUSAL_COLUMNS} none="No recent record was refused." />`}
-        <//>
-      <//>
+      <${Refusals} summary=${summary} />
       <${Card} title="Validators" actions=${status.validators > 0 && note(`quorum: ${status.quorum} of ${status.validators}`)}>
         <${Loaded} from=${validators}>
           ${() => html`<${Table} rows=${set.validators.toSorted(byName)} columns=${VALIDATOR_COLUMNS}

@@ -8,6 +8,7 @@ import { HEALTH_TONES } from "../lib/states.js";
 import { Attention } from "../parts/attention.js";
 import { Card, Loaded, Notice, Page, badge, labelLink, nodeLink, siteLink } from "../parts/basics.js";
 import { NetworkDays } from "../parts/days.js";
+import { LatestDecisions } from "../parts/decisions.js";
 import { actionButton } from "../parts/dialog.js";
 import { Figures, Health } from "../parts/health.js";
 import { RecentOutages } from "../parts/outages.js";
@@ -33,12 +34,26 @@ function NotUp({ not_up: notUp, not_up_total: total, group_by: label }) {
   <//>`;
 }
 
+const IDLE_COLUMNS = {
+  Node: nodeLink,
+  Cause: (node) => html`${badge(node.state)} ${capitalize(node.state_cause ?? "")}`,
+  Until: (node) => (node.until_ms ? html`<span class="nowrap">about ${time(node.until_ms)}</span>` : NONE),
+};
+
+function Idle({ idle, idle_total: total }) {
+  const nodes = idle.slice(0, SHOWN_NODES);
+  return html`<${Card} title="${count(total, "node works but gets", "nodes work but get")} no traffic">
+    <div class="outages"><${Table} rows=${nodes} columns=${IDLE_COLUMNS} stacks rowKey=${(node) => node.node} /></div>
+    ${total > nodes.length && html`<p><a href="#/nodes?state=idle">Show all ${number(total)}</a></p>`}
+  <//>`;
+}
+
 const sum = (conditions) => Object.values(conditions).reduce((all, nodes) => all + nodes);
 
 function Groups({ groups, groups_total: total, group_by: label }) {
   const tile = (group) => html`<li key=${group.value} class=${HEALTH_TONES[group.health]}>
     <strong>${group.value === null ? "Others" : labelLink(label, group.value, group.value)}</strong>
-    <span>${number(group.conditions.up)} of ${number(sum(group.conditions))} up</span>
+    <span>${number(group.conditions.up)} of ${number(sum(group.conditions))} up${group.idle > 0 && `, ${number(group.idle)} without traffic`}</span>
   </li>`;
   return html`<${Card} title="Nodes by ${label}" actions=${html`<a href="#/nodes">All nodes</a>`}>
     <ul class="groups">${groups.map(tile)}</ul>
@@ -55,6 +70,9 @@ export default function Status({ status, page }) {
   // The fallback must not show for a moment before the network's own title.
   if (!page.data && !page.error) return html`<${Loaded} from=${page} />`;
   const actions = page.data && [siteLink(page.data), actionButton(editPage(page.data))];
+  // The visitors of a network that only checks services come for those, so only operators see its policies.
+  const isWholeSystem = summary.data?.pays || status.validators > 0;
+  const decisions = html`<${LatestDecisions} status=${status} />`;
   return html`<${Page} title=${title ?? fallback} actions=${actions}>
     ${text && html`<p class="own-text">${text}</p>`}
     ${
@@ -64,10 +82,13 @@ export default function Status({ status, page }) {
       </section>`
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
-    ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} summary=${summary.data} />`}
+    ${isSignedIn && html`<${Attention} status=${status} /><${Figures} status=${status} summary=${summary.data} hidesPoints />`}
+    ${isWholeSystem && decisions}
     <${Loaded} from=${nodes}>${(data) => data.groups.length > 0 && html`<${Groups} ...${data} />`}<//>
     <${NetworkDays} />
     <${RecentOutages} nowMs=${status.settled_ms} />
     ${nodes.data?.not_up_total > 0 && html`<${NotUp} ...${nodes.data} />`}
+    ${nodes.data?.idle_total > 0 && html`<${Idle} ...${nodes.data} />`}
+    ${isSignedIn && summary.data && !isWholeSystem && decisions}
   <//>`;
 }

@@ -159,10 +159,10 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
     assert_says(
         &claimed,
         &[
-            "a.org is suspended",
+            "a.org is banned",
             ", it failed its check: answered 404.",
             "It is checked, but gets neither traffic nor pay",
-            "serves a ban as a suspension",
+            "go on during its ban",
             "The ban ends after round",
             "Run `pingward check http://a.org --component FILE --policy-config '{}'`.",
             &object,

@@ -67,6 +67,8 @@ pub struct Rig {
     pub part: Arc<SuperPart>,
     pub group: Group,
     pub events: Events,
+    /// The ban policy of the next settlements, as a [`NativePolicy`].
+    pub ban_policy: &'static str,
     notices: broadcast::Receiver<Arc<ClusterEvent>>,
     order: watch::Sender<PingOrder>,
     _tasks: Tasks,
@@ -177,7 +179,18 @@ impl Rig {
         let (context, admin) = (Arc::new(context), AdminAuth::with_token(TOKEN));
         let Routers { tcp, grpc: _, socket } = create_routers(Arc::clone(&context), admin.clone());
         let app = App { response_timeout: Duration::from_millis(20), ..App::new(context, admin) };
-        let rig = Self { router: tcp, socket, app, part, notices: group.events(), group, events, order, _tasks: tasks };
+        let rig = Self {
+            router: tcp,
+            socket,
+            app,
+            part,
+            notices: group.events(),
+            group,
+            events,
+            order,
+            ban_policy: "streak:1,2,2,5",
+            _tasks: tasks,
+        };
         if is_created {
             let mut commands = vec![testing::raise_level(level, rig.group.now_ms())];
             for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
@@ -256,7 +269,7 @@ impl Rig {
     /// Like [`Rig::settle_at`], with a change of the report.
     pub async fn settle_with(&mut self, down: &[u8], now_ms: u64, change: impl FnOnce(&mut Report, &State)) -> RoundId {
         let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
-        let [mut ban, mut reward] = ["streak:1,2,2,5", "flat:10,2"].map(NativePolicy::parse);
+        let [mut ban, mut reward] = [self.ban_policy, "flat:10,2"].map(NativePolicy::parse);
         (ban.description, reward.description) = (description(), description());
         let settle = self.group.read(|state| {
             let mut report =

@@ -1,6 +1,6 @@
 //! Puts a node into each state, and compares all the places that show it.
 
-use api::notify::reading::Reading;
+use ::notify::reading::Reading;
 use api::payload::{MaintenancePayload, RetirementPayload};
 use api::view::{NodeDetail, NodeState, StateView};
 use axum::body::Body;
@@ -41,10 +41,9 @@ async fn put_into(state: NodeState) -> (Rig, NodeId, &'static str) {
             "has failed repeatedly"
         }
         NodeState::Suspended => {
-            for failing in [&["a.org"][..], &["a.org"], &["a.org"], &[]] {
-                listed::settle(&mut rig, failing).await;
-            }
-            "works, but was banned"
+            rig.ban_policy = "strikes:0,0,9";
+            listed::settle(&mut rig, &[]).await;
+            "works, but was suspended"
         }
         NodeState::Down => {
             rig.settle_checks(&[(1, NOT_FOUND)]).await;

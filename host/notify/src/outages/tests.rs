@@ -2,8 +2,8 @@ use kernel::Standing;
 use serde_json::json;
 
 use super::*;
-use crate::notify::Kind::{self, Down, Gone, Up};
-use crate::view::{Cause, CauseKind, ListMembership, NodeDetail};
+use crate::Kind::{self, Down, Gone, Up};
+use api::view::{Cause, CauseKind, ListMembership, NodeDetail};
 
 fn key(number: usize) -> NodeId {
     (1..=u8::MAX).filter_map(|byte| NodeId::checked([byte; 32]).ok()).nth(number).unwrap()
@@ -138,21 +138,41 @@ fn a_node_that_flaps_falls_silent_and_its_last_word_is_true() {
 }
 
 #[test]
-fn the_end_of_a_suspension_is_news_only_if_it_outlasts_the_outage() {
-    for (rounds, is_news) in [(".xxx..", false), (".xxxss", true)] {
+fn the_end_of_a_suspension_is_no_news_even_if_it_outlasts_the_outage() {
+    for rounds in [".xxx..", ".xxxss"] {
         let is_symptom = |reported: &mut ReportedOutages, rounds: &str, standing| {
             play(reported, &[rounds], 1_000);
             let reading = reading(key(0), rounds, 1_000);
-            let mut notification = reading.subject(0).standing(standing, None, None, None);
-            reported.annotate(&mut notification, &reading);
+            let notification =
+                reported.annotate(reading.subject(0).standing(standing, None, None, None), &reading).unwrap();
             assert!(notification.list.is_some() && notification.url.is_some());
             notification.is_symptom
         };
         let reported = &mut ReportedOutages::default();
         assert!(is_symptom(reported, ".xxx", Standing::Suspended));
-        assert_eq!(is_symptom(reported, rounds, Standing::Good), !is_news);
+        assert!(is_symptom(reported, rounds, Standing::Good));
         assert!(!is_symptom(reported, rounds, Standing::Suspended), "no outage explains this one");
     }
+    assert!(texts(".xxxss")[1].ends_with(", but suspended, without traffic or pay until the ban policy ends that"));
+}
+
+#[test]
+fn bans_of_one_outage_share_a_message_and_a_second_ban_has_no_text() {
+    let reported = &mut ReportedOutages::default();
+    let mut messages = Vec::new();
+    for number in 2..12 {
+        let rounds = format!(".{}", "x".repeat(number - 1));
+        let readings = [0, 1, 2].map(|node| reading(key(node), &rounds, 1_000));
+        // A guardrail allows one ban in each round, and the first node is banned again.
+        let banned = number.checked_sub(6).filter(|at| *at < 4).map(|at| &readings[at % 3]);
+        let ban =
+            banned.and_then(|it| reported.annotate(it.subject(0).standing(Standing::Banned, None, None, None), it));
+        assert!(ban.is_none_or(|ban| ban.is_symptom));
+        let round = Round { number: number as u64, time_ms: number as u64 * 1_000, interval_ms: 1_000 };
+        messages.push(reported.update(&readings, round).iter().map(|sent| sent.kind).collect::<Vec<_>>());
+    }
+    messages.retain(|kinds| !kinds.is_empty());
+    assert_eq!(messages, [[Down; 3], [Kind::Banned; 3]]);
 }
 
 #[test]

@@ -1,27 +1,30 @@
 //! The notifications about the beginning and the end of an outage.
 
+use api::text::format_utc;
+use api::view::{Cause, NodeState, OutageView};
 use kernel::base::format::format_duration;
 
 use super::Tracked;
-use crate::notify::{Kind, Notification, Summary};
-use crate::text::format_utc;
-use crate::view::{Cause, NodeState, OutageView};
+use crate::{Kind, Notification, Summary};
 
 impl Tracked {
     pub(super) fn down(&self, time_ms: u64) -> Notification {
         let Cause { text: cause, cure, .. } = &self.outage.cause;
         let from = format_utc(self.outage.from_ms);
         let (predicate, history) = if self.outage.never_served {
-            (Some("have never served"), "It has never served".into())
+            (Some("have never served".into()), "It has never served".into())
         } else if self.proof_ms > 0 {
             let proof = format_duration(self.proof_ms);
             let plural = "keep failing, so the next message comes when they serve steadily";
-            (Some(plural), format!("It keeps failing, so the next message comes when it has served for {proof}"))
+            (Some(plural.into()), format!("It keeps failing, so the next message comes when it has served for {proof}"))
         } else {
             (None, format!("The outage began at {from}"))
         };
-        let state = self.reading.state.unwrap_or(NodeState::Unknown);
-        let text = format!("is {state}: it {cause}. {history}. {cure}");
+        // While checks are not enforced, a follower that fails them is up.
+        let text = match self.reading.state.unwrap_or(NodeState::Unknown) {
+            NodeState::Up => format!("{cause}. {history}. {cure}"),
+            state => format!("is {state}: it {cause}. {history}. {cure}"),
+        };
         let summary =
             Summary { predicate, detail: cause.clone(), timed_reason: self.reading.timed_reason, advice: cure.clone() };
         Notification { summary: Some(summary), ..self.notification(Kind::Down, &text, self.outage.clone(), time_ms) }
@@ -36,12 +39,22 @@ impl Tracked {
         } else {
             (format!("is back after {}", format_duration(outage.duration_ms)), "are back")
         };
-        let mut state = self.reading.state.unwrap_or(NodeState::Unknown).to_string();
-        if self.reading.is_warned {
-            state += ", but still warned";
-        }
-        text += &format!(" (state: {state})");
-        self.notification(Kind::Up, &text, outage, time_ms).in_plural(plural, &state)
+        // No further text follows when a ban or a suspension ends, so this one says how long it lasts.
+        let until = self.reading.until_ms.map(|ms| format!(" until about {}", format_utc(ms)));
+        let detail = match self.reading.state.unwrap_or(NodeState::Unknown) {
+            state @ (NodeState::Banned | NodeState::Suspended) => {
+                let until = until.unwrap_or_else(|| " until the ban policy ends that".into());
+                let detail = format!("{state}, without traffic or pay{until}");
+                text += &format!(", but {detail}");
+                detail
+            }
+            state => {
+                let detail = format!("{state}{}", if self.reading.is_warned { ", but still warned" } else { "" });
+                text += &format!(" (state: {detail})");
+                detail
+            }
+        };
+        self.notification(Kind::Up, &text, outage, time_ms).in_plural(plural, &detail)
     }
 
     pub(super) fn gone(&self, time_ms: u64) -> Notification {

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::notify::{Kind, Notification};
 use api::text::{by_name, format_utc};
 use kernel::base::format::format_duration;
 use kernel::base::plain;
+
+use crate::{Kind, Notification};
 
 /// All paragraphs of a message fit into this length, if they leave out names.
 pub const MIN_BYTES: usize = 1_900;
@@ -113,7 +114,7 @@ impl<'a> Paragraph<'a> {
     }
 
     fn predicate(&self) -> String {
-        if let Some(predicate) = self.first.summary.as_ref().and_then(|summary| summary.predicate) {
+        if let Some(predicate) = self.first.summary.as_ref().and_then(|summary| summary.predicate.as_deref()) {
             return predicate.into();
         }
         let states: BTreeSet<String> = self.all.iter().filter_map(|one| Some(one.state?.to_string())).collect();

@@ -1,10 +1,10 @@
 //! What a hook receives: some notifications, as JSON for programs and as text for chats.
 
-use api::notify::Notification;
+use kernel::base::format::pluralize;
 use serde::Serialize;
 
 use super::text::{self, Paragraphs};
-use crate::text::pluralize;
+use crate::Notification;
 
 /// Limit of `content`, which is that of Discord.
 pub const CONTENT_BYTES: usize = 2_000;
@@ -23,8 +23,8 @@ pub struct Message {
     pub notifications: Vec<Notification>,
     /// Number of notifications that were lost since the last delivery.
     pub dropped: usize,
-    /// Number of the last notifications that only the text covers. Later messages have their JSON.
-    pub deferred: usize,
+    /// Whether the body has only the shortest text, because the receiver has refused the whole.
+    pub is_text_alone: bool,
 }
 
 /// Slack and the chats that follow its format show `text`; Discord shows `content`.
@@ -32,7 +32,7 @@ pub struct Message {
 struct Body<'a> {
     text: String,
     content: String,
-    notifications: Vec<&'a Notification>,
+    notifications: &'a [Notification],
     dropped: usize,
 }
 
@@ -50,11 +50,11 @@ impl Message {
 
     /// The body.
     pub fn to_json(&self) -> String {
-        let count = self.notifications.len().saturating_sub(self.deferred);
         let body = Body {
-            text: self.text(TEXT_BYTES),
+            // Both texts together then fit into the 4,096 bytes of ntfy.
+            text: self.text(if self.is_text_alone { CONTENT_BYTES } else { TEXT_BYTES }),
             content: self.text(CONTENT_BYTES),
-            notifications: self.notifications.iter().take(count).collect(),
+            notifications: if self.is_text_alone { &[] } else { &self.notifications },
             dropped: self.dropped,
         };
         // Serialising plain structs cannot fail.

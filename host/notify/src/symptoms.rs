@@ -1,11 +1,12 @@
 //! One failure causes a warning, several standings and a lost contact. Programs get all these symptoms. People read only
 //! the text about the failure.
 //!
-//! Invariant: if people have read of a problem, they read of its end, or of the end of the failure.
+//! Invariant: if people have read of a problem, they read of its end, or of the end of the failure. One outage gives
+//! them at most three texts: its beginning, a ban, and its end.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Notification};
+use crate::{Kind, Notification};
 
 /// Whether a node has a failure that gets texts of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,16 +42,16 @@ impl Symptoms {
             Kind::Warned => begin(&mut self.has_standing, has_failed),
             // Scattered misses can add up to a suspension, which no other text would mention.
             Kind::Suspended => begin(&mut self.has_standing, is_reported),
-            Kind::Banned => begin(&mut self.has_standing, false),
-            Kind::Recovered => std::mem::take(&mut self.has_standing) || is_reported,
+            // The text about the outage's end says how long the ban still lasts.
+            Kind::Banned => {
+                self.has_standing = is_reported;
+                false
+            }
+            // The end of probation changes nothing that people would act on.
+            Kind::Recovered => std::mem::replace(&mut self.has_standing, notification.begins_probation) || is_reported,
             Kind::Offline => begin(&mut self.is_offline, has_failed),
             Kind::Online => std::mem::take(&mut self.is_offline),
             _ => false,
         };
-    }
-
-    /// Notes that the standing has outlasted the failure, so that its end is news.
-    pub const fn reveal_standing(&mut self) {
-        self.has_standing = false;
     }
 }

@@ -1,30 +1,16 @@
-//! Notifications: the changes that a person should learn of, each with a sentence. See `docs/notifications.md`.
-//!
-//! The leading super reports on all members, and a follower on itself. Both pass their notifications to a [`Sink`].
-//! The program that runs the node delivers them to the hooks of its config.
-//!
-//! [`outages`] decides when people learn of an outage and of its end. [`symptoms`] keeps all other notifications about the
-//! same failure out of their texts.
+//! One notification, and the sentences about a node.
 
-use std::sync::Arc;
+use std::borrow::Cow;
 
-use crate::text::format_utc;
-use crate::view::{Cause, ListMembership, NodeState, OutageView};
-pub use config::Kind;
+use api::text::{after_standing, format_utc, node_page};
+use api::view::{Cause, ListMembership, NodeState, OutageView};
+use config::Kind;
 use kernel::base::plain;
 use kernel::{Digest, NodeId, Standing};
-use serde::Serialize;
-
-pub mod condition;
-pub mod outages;
-pub mod reading;
-pub mod symptoms;
-
-/// Receives notifications. It must not block.
-pub type Sink = Arc<dyn Fn(Notification) + Send + Sync>;
+use serde::{Deserialize, Serialize};
 
 /// One change that a person should learn of.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notification {
     /// The same in each attempt to deliver it, so that a receiver can drop duplicates.
     pub id: String,
@@ -56,23 +42,50 @@ pub struct Notification {
     pub summary: Option<Summary>,
     /// The same for an alert and its end.
     #[serde(skip)]
-    alert: Option<String>,
+    pub(crate) alert: Option<String>,
     /// The console that `link` leads to.
     #[serde(skip)]
-    super_url: Option<String>,
+    pub(crate) super_url: Option<String>,
     /// Whether it warns only of a failure and of its consequences.
     #[serde(skip)]
-    warns_of_failure: bool,
+    pub(crate) warns_of_failure: bool,
     /// Whether it says that the node has left the network.
     #[serde(skip)]
-    reports_leaving: bool,
+    pub(crate) reports_leaving: bool,
+    /// Whether it says that the node's probation begins.
+    #[serde(skip)]
+    pub(crate) begins_probation: bool,
+}
+
+/// A notification in a sender's file, with the fields that its text needs and hooks do not get.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    notification: Notification,
+    is_symptom: bool,
+    summary: Option<Summary>,
+    alert: Option<String>,
+    super_url: Option<String>,
+}
+
+impl From<Notification> for Stored {
+    fn from(mut notification: Notification) -> Self {
+        let (summary, alert, super_url) =
+            (notification.summary.take(), notification.alert.take(), notification.super_url.take());
+        Self { is_symptom: notification.is_symptom, notification, summary, alert, super_url }
+    }
+}
+
+impl From<Stored> for Notification {
+    fn from(Stored { notification, is_symptom, summary, alert, super_url }: Stored) -> Self {
+        Self { is_symptom, summary, alert, super_url, ..notification }
+    }
 }
 
 /// A notification's part in a text about many nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// What follows "25 nodes"; `None` if their states do. Notifications with the same predicate share a text.
-    pub predicate: Option<&'static str>,
+    pub predicate: Option<Cow<'static, str>>,
     /// The cause or reason under which the node is named; may be empty.
     pub detail: String,
     /// Equal for details that differ only in a time, such as "2 days behind" and "3 days behind".
@@ -104,6 +117,7 @@ impl Notification {
             super_url: None,
             warns_of_failure: false,
             reports_leaving: false,
+            begins_probation: false,
         }
     }
 
@@ -123,7 +137,7 @@ impl Notification {
     /// Lets it share a text with others that have this predicate, which follows "25 nodes".
     #[must_use]
     pub fn in_plural(self, predicate: &'static str, detail: &str) -> Self {
-        let summary = Summary { predicate: Some(predicate), detail: detail.into(), ..Summary::default() };
+        let summary = Summary { predicate: Some(predicate.into()), detail: detail.into(), ..Summary::default() };
         Self { summary: Some(summary), ..self }
     }
 
@@ -142,23 +156,6 @@ impl Notification {
         let link = |url: &str| self.node.as_ref().map_or_else(|| format!("{url}/"), |node| node_page(url, node));
         Self { link: super_url.map(link), super_url: super_url.map(Into::into), ..self }
     }
-}
-
-/// The page with a node's explanation in the console at `super_url`.
-pub fn node_page(super_url: &str, node: &str) -> String {
-    format!("{super_url}/#/nodes/{node}")
-}
-
-/// The rest of a reason that begins with the standing, as those of policies often do. It continues "is warned" without
-/// repeating it: " after 2 misses" for "warned after 2 misses".
-pub fn without_standing<'a>(standing: &str, reason: &'a str) -> Option<&'a str> {
-    reason.strip_prefix(standing).filter(|rest| rest.is_empty() || rest.starts_with([' ', ':', ',', ';']))
-}
-
-/// A reason as it follows "is warned" or another standing: [`without_standing`], or else after a colon.
-pub fn after_standing(standing: &str, reason: Option<&str>) -> String {
-    let Some(reason) = reason.filter(|reason| !reason.is_empty()) else { return String::new() };
-    without_standing(standing, reason).map_or_else(|| format!(": {reason}"), Into::into)
 }
 
 /// The node and the time of notifications.
@@ -204,7 +201,8 @@ impl Subject<'_> {
         match standing {
             Standing::Good => recovered("is in good standing again", "are in good standing again"),
             Standing::Probation => {
-                recovered("is back after its ban, on probation", "are back after their bans, on probation")
+                let back = recovered("is back after its ban, on probation", "are back after their bans, on probation");
+                Notification { begins_probation: true, ..back }
             }
             Standing::Warned => report(Kind::Warned, "are warned", ""),
             Standing::Suspended => report(Kind::Suspended, "are suspended", " (not paid meanwhile)"),

@@ -4,9 +4,6 @@ use std::collections::BTreeSet;
 
 use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
-use api::notify::outages::{ReportedOutages, Round};
-use api::notify::reading::{Key, Reading};
-use api::notify::{Kind, Notification, Subject};
 use api::text::format_utc;
 use api::view::{Cause, MoveView, OwnerEvent, name_of, successor};
 use kernel::members::Member;
@@ -16,9 +13,13 @@ use rest::bus::Event;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::outages::{ReportedOutages, Round};
+use crate::reading::{Key, Reading};
+use crate::{Kind, Notification, Subject};
+
 /// What the leader has reported about members.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct ReportedMembers {
+pub struct ReportedMembers {
     /// The incarnation of the cluster whose rounds `outages` counts.
     genesis: [u8; 16],
     outages: ReportedOutages,
@@ -84,14 +85,14 @@ impl ReportedMembers {
             _ => return None,
         };
         self.is_unsaved = true;
-        Some(self.annotated(notification, &node, state))
+        self.annotated(notification, &node, state)
     }
 
-    fn annotated(&mut self, mut notification: Notification, node: &NodeId, state: &State) -> Notification {
-        if let Some(member) = state.members.get(node) {
-            self.outages.annotate(&mut notification, &Reading::of_member(node, member, state));
+    fn annotated(&mut self, notification: Notification, node: &NodeId, state: &State) -> Option<Notification> {
+        match state.members.get(node) {
+            Some(member) => self.outages.annotate(notification, &Reading::of_member(node, member, state)),
+            None => Some(notification),
         }
-        notification
     }
 
     /// Handles the keys that are no members any more, because they were replaced or forgotten.
@@ -126,7 +127,7 @@ impl ReportedMembers {
             self.warnings.remove(&Key(node));
             let name = name_of(state, &node);
             let subject = Subject { node, name: name.as_deref(), time_ms: state.meta.settled_ms };
-            all.push(self.annotated(subject.cleared(), &node, state));
+            all.extend(self.annotated(subject.cleared(), &node, state));
         }
         all
     }

@@ -1,5 +1,8 @@
-//! What notifications about outages need to know of a node. A super reads it from its state, and a watcher from the API.
+//! What notifications about outages need to know of a node. A super reads it from its state, a watcher from the API, and a
+//! follower from its own view.
 
+use api::pool::url_of;
+use api::view::{Cause, CauseKind, ListMembership, NodeDetail, NodeState, OutageView, name_of};
 use kernel::members::Member;
 use kernel::members::facts::LATELY_MS;
 use kernel::members::outages::OutageCause;
@@ -7,9 +10,7 @@ use kernel::{NodeId, Standing, State};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::Subject;
-use crate::pool::url_of;
-use crate::view::{Cause, CauseKind, ListMembership, NodeDetail, NodeState, OutageView, name_of};
+use crate::Subject;
 
 /// A node's key in the file of a sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,23 +31,26 @@ impl<'de> Deserialize<'de> for Key {
 /// One node at one moment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reading {
-    pub(super) key: Key,
-    pub(super) name: Option<String>,
-    pub(super) list: Option<ListMembership>,
-    pub(super) url: Option<String>,
+    pub(crate) key: Key,
+    pub(crate) name: Option<String>,
+    pub(crate) list: Option<ListMembership>,
+    pub(crate) url: Option<String>,
     /// `None` if the super runs an older release, or has forgotten the node.
-    pub(super) state: Option<NodeState>,
-    pub(super) is_warned: bool,
+    pub(crate) state: Option<NodeState>,
+    pub(crate) is_warned: bool,
+    /// The estimated end of its ban or suspension, ms since 1970.
+    #[serde(default)]
+    pub(crate) until_ms: Option<u64>,
     /// Its lasting outage.
-    pub(super) outage: Option<OutageView>,
+    pub(crate) outage: Option<OutageView>,
     /// Whether people should learn of that outage.
-    pub(super) is_confirmed: bool,
-    /// See [`super::Summary::timed_reason`].
-    pub(super) timed_reason: Option<u16>,
+    pub(crate) is_confirmed: bool,
+    /// See [`crate::Summary::timed_reason`].
+    pub(crate) timed_reason: Option<u16>,
     /// If it has no outage: when the last one ended, ms since 1970.
-    pub(super) ended_ms: Option<u64>,
+    pub(crate) ended_ms: Option<u64>,
     /// An upgrade or a new hook finds all nodes that left in the last weeks, which are no news to an operator.
-    pub(super) has_left_long_ago: bool,
+    pub(crate) has_left_long_ago: bool,
 }
 
 impl Reading {
@@ -61,6 +65,7 @@ impl Reading {
             list: ListMembership::of(member),
             url: url_of(member, cluster),
             state: Some(NodeState::of(node, member, cluster)),
+            until_ms: (member.hot.until > cluster.meta.settled).then(|| cluster.round_end_ms(member.hot.until)),
             is_warned: member.hot.standing == Standing::Warned,
             outage: outage.map(|outage| OutageView::of(outage, now_ms)),
             is_confirmed: member.confirmed_outage().is_some(),
@@ -84,6 +89,7 @@ impl Reading {
             list: view.list.clone(),
             url: view.url.clone(),
             state: view.state.state,
+            until_ms: detail.earliest_return,
             is_warned: view.standing.as_deref() == Some(Standing::Warned.name()),
             outage: detail.outage.clone(),
             is_confirmed: detail.outage_confirmed,
@@ -96,7 +102,7 @@ impl Reading {
     }
 
     /// Leaves out the outages that are no failures, and takes the cure that fits the last round.
-    fn refined(mut self, last_cause: Option<Cause>, is_missing_despite_ban: bool) -> Self {
+    pub(crate) fn refined(mut self, last_cause: Option<Cause>, is_missing_despite_ban: bool) -> Self {
         let Some(outage) = &mut self.outage else { return self };
         if outage.maintenance || self.state == Some(NodeState::Maintenance) {
             self.is_confirmed = false;
@@ -110,7 +116,7 @@ impl Reading {
         self
     }
 
-    pub(super) fn subject(&self, time_ms: u64) -> Subject<'_> {
+    pub(crate) fn subject(&self, time_ms: u64) -> Subject<'_> {
         Subject { node: self.key.0, name: self.name.as_deref(), time_ms }
     }
 }

@@ -1,22 +1,24 @@
-//! When people learn that a node is down, and that it is back. Supers and watchers compare their readings with what they
+//! When people learn that a node is down, and that it is back. Senders compare their readings with what they
 //! have reported, so they miss only an outage that lies between two readings.
 //!
 //! Invariant: for each node, one `up` or `gone` follows each `down`, before the next `down`.
 
+mod bans;
 mod sentences;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::view::{NodeState, OutageView};
 use kernel::members::outages::together;
 use kernel::{NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 
-use super::Notification;
-use super::reading::{Key, Reading};
-use super::symptoms::{Failure, Symptoms};
-use crate::view::{NodeState, OutageView};
+use self::bans::WaitingBans;
+use crate::reading::{Key, Reading};
+use crate::symptoms::{Failure, Symptoms};
+use crate::{Kind, Notification};
 
 /// With rounds of this length, a change waits for the next round only if others are about to follow it, ms.
 pub const LONG_ROUND_MS: u64 = 60_000;
@@ -45,6 +47,8 @@ pub struct Round {
 pub struct ReportedOutages {
     nodes: BTreeMap<Key, Tracked>,
     symptoms: BTreeMap<Key, Symptoms>,
+    #[serde(default)]
+    bans: WaitingBans,
     /// The last round that changed a phase. It is stored instead of `updated`, so that a calm round writes no file.
     changed: Round,
     #[serde(skip)]
@@ -64,6 +68,9 @@ struct Tracked {
     proof_ms: u64,
     /// Whether no sender has reported the outage, so that its end is no news either.
     is_unreported: bool,
+    /// Whether the node was banned during the outage. A further ban is no news.
+    #[serde(default)]
+    was_banned: bool,
 }
 
 /// `due` is the round since which a notification waits for those of other nodes.
@@ -107,6 +114,12 @@ impl ReportedOutages {
         self.updated == Some(self.changed)
     }
 
+    /// Whether the next rounds can cause a notification without a change of a node.
+    pub fn is_waiting(&self) -> bool {
+        let waits = |tracked: &Tracked| !matches!(tracked.phase, Phase::Down | Phase::Up { .. });
+        !self.bans.is_empty() || self.nodes.values().any(waits)
+    }
+
     /// The nodes that this knows something about. One can occur twice.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.nodes.keys().chain(self.symptoms.keys()).map(|key| key.0)
@@ -143,15 +156,18 @@ impl ReportedOutages {
         all.extend(self.report_failures(&present, round));
         present.iter().for_each(|reading| self.note_return(reading, clock));
         all.extend(self.report_returns(round));
+        let had_bans = !self.bans.is_empty();
+        self.bans.release_into(&mut all, &self.nodes);
         // A restore sets the numbers of rounds back.
-        if !all.is_empty() || round.number < self.changed.number {
+        if !all.is_empty() || had_bans || round.number < self.changed.number {
             self.changed = round;
         }
         all
     }
 
-    /// Adds the node's row and URL to any other notification about it, and decides whether that is only a symptom.
-    pub fn annotate(&mut self, notification: &mut Notification, reading: &Reading) {
+    /// Adds the node's row and URL to any other notification about it, and decides whether that is only a symptom. A ban
+    /// during an outage gives `None`: it waits for those of other nodes, and [`Self::update`] returns it.
+    pub fn annotate(&mut self, mut notification: Notification, reading: &Reading) -> Option<Notification> {
         let is_open = self.nodes.get(&reading.key).is_some_and(Tracked::is_open);
         let failure = if is_open || reading.is_confirmed {
             Failure::Reported
@@ -161,7 +177,7 @@ impl ReportedOutages {
             Failure::None
         };
         let mut symptoms = self.symptoms.remove(&reading.key).unwrap_or_default();
-        symptoms.classify(notification, failure);
+        symptoms.classify(&mut notification, failure);
         if symptoms != Symptoms::default() {
             self.symptoms.insert(reading.key, symptoms);
         }
@@ -169,6 +185,16 @@ impl ReportedOutages {
         notification.is_symptom |= notification.reports_leaving && is_open;
         notification.list.clone_from(&reading.list);
         notification.url.clone_from(&reading.url);
+        if notification.kind != Kind::Banned || failure != Failure::Reported {
+            return Some(notification);
+        }
+        let tracked = self.nodes.get_mut(&reading.key).filter(|tracked| tracked.is_open());
+        if tracked.is_some_and(|tracked| std::mem::replace(&mut tracked.was_banned, true)) {
+            return Some(Notification { is_symptom: true, ..notification });
+        }
+        self.bans.add(reading.key, notification);
+        self.changed = self.last_round();
+        None
     }
 
     /// Notes that the cluster no longer knows a node. Returns the end of its outage, if it had one.
@@ -214,6 +240,7 @@ impl ReportedOutages {
             proof_ms: proof_ms(outages, interval_ms),
             // After missed rounds, another super may have reported the outage when it was new.
             is_unreported: reading.has_left_long_ago && clock.missed == 0,
+            was_banned: self.bans.has(reading.key),
         };
         self.nodes.insert(reading.key, tracked);
         self.changed = clock.round;
@@ -279,10 +306,6 @@ impl ReportedOutages {
             let Phase::Returning { since_ms, .. } = tracked.phase else { continue };
             tracked.phase = Phase::Up { since_ms };
             all.push(tracked.up(since_ms, round.time_ms));
-            let reading = &tracked.reading;
-            if reading.is_warned || reading.state == Some(NodeState::Suspended) {
-                self.symptoms.entry(reading.key).and_modify(Symptoms::reveal_standing);
-            }
         }
         all
     }

@@ -4,6 +4,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use api::kinds::Place;
+use api::view::{Cause, NodeDetail};
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::checks::result::CheckOutcome;
@@ -12,9 +14,7 @@ use kernel::points::address::PayoutAddress;
 use kernel::round::Presence;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Notification, Subject};
-use crate::kinds::Place;
-use crate::view::{Cause, NodeDetail};
+use crate::{Kind, Notification, Subject};
 
 /// The condition of a node. The default is that of a healthy node. Senders store it, to continue after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +80,8 @@ impl Condition {
     pub fn updated(&self, detail: &NodeDetail, offline_after: Duration) -> Option<Self> {
         let node = &detail.node;
         let standing = Standing::parse(node.standing.as_deref()?)?;
+        // A listed node serves its ban with the standing `suspended`.
+        let standing = if detail.ban.is_some() { Standing::Banned } else { standing };
         let presence = node.presence.as_deref();
         let is_silent = presence == Presence::Down.name() || !node.connected;
         let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.is_active());
@@ -234,7 +236,7 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
-    use crate::view::{CheckView, ListMembership, NodeView};
+    use api::view::{CheckView, ListMembership, NodeView};
 
     #[test]
     fn a_warning_is_new_only_with_a_new_cause() {

@@ -1,19 +1,24 @@
 use std::cell::RefCell;
 use std::future::ready;
 
-use api::notify::{Kind, Subject, Summary};
 use api::view::{Cause, CauseKind, NodeState, OutageView};
-use config::WebhookUrl;
-use http_body_util::BodyExt as _;
+use config::Audience;
 use kernel::{NodeId, Standing};
 use serde_json::Value;
 
 use super::message::{CONTENT_BYTES, MAIL_BYTES, TEXT_BYTES};
 use super::queue::{ATTEMPTS, CAPACITY};
 use super::*;
+use crate::{Kind, Subject, Summary};
 
 fn message(text: &str, count: usize) -> Message {
     Message { notifications: vec![Notification::new(Kind::Banned, 1, text); count], ..Message::default() }
+}
+
+/// What a webhook makes of a status.
+fn answer(status: u16) -> Result<(), DeliveryError> {
+    let retry_after = (status == 429 || status >= 500).then_some(Duration::ZERO);
+    if status < 300 { Ok(()) } else { Err(DeliveryError { message: status.to_string(), retry_after }) }
 }
 
 fn body(message: &Message) -> Value {
@@ -55,7 +60,7 @@ fn down(number: u16, reason: &str) -> Notification {
 /// The messages that a hook with these `kinds` gets.
 async fn delivered(kinds: &[&str], all: impl IntoIterator<Item = Notification>) -> Vec<Arc<Message>> {
     let config = NotifyConfig { kinds: kinds.iter().map(|kind| (*kind).into()).collect(), ..NotifyConfig::default() };
-    let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
+    let (queue, seen) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
     all.into_iter().filter_map(|one| select(&config, one)).for_each(|one| queue.push(one));
     queue.close();
     let server = |message| {
@@ -69,13 +74,13 @@ async fn delivered(kinds: &[&str], all: impl IntoIterator<Item = Notification>) 
 /// Delivers numbered notifications, of which 100 fill a text, to a server whose first answers are `failures`.
 /// Returns the first number and the count of dropped notifications in each attempt.
 async fn attempts(count: usize, failures: &[u16]) -> Vec<(u64, usize)> {
-    let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
+    let (queue, seen) = (Queue::open(None, Audience::People), RefCell::new(Vec::new()));
     (0..count).for_each(|number| queue.push(Notification::new(Kind::Banned, number as u64, "12345678")));
     queue.close();
     let server = |message: Arc<Message>| {
         let status = failures.get(seen.borrow().len()).copied().unwrap_or(204);
         seen.borrow_mut().push((message.notifications[0].time_ms, message.dropped));
-        ready(webhook::check_status(&http::Response::builder().status(status).body(()).unwrap()))
+        ready(answer(status))
     };
     queue.deliver_all("test", server).await;
     seen.into_inner()
@@ -84,7 +89,7 @@ async fn attempts(count: usize, failures: &[u16]) -> Vec<(u64, usize)> {
 #[tokio::test(start_paused = true)]
 async fn temporary_failures_are_retried_and_the_receiver_learns_of_every_loss() {
     assert_eq!(attempts(150, &[503, 429]).await, [(0, 0), (0, 0), (0, 0), (100, 0)]);
-    assert_eq!(attempts(250, &[404, 302]).await, [(0, 0), (100, 100), (200, 200)]);
+    assert_eq!(attempts(250, &[404, 404, 302, 302]).await, [(0, 0), (0, 0), (100, 100), (100, 100), (200, 200)]);
     assert_eq!(attempts(150, &[500; ATTEMPTS as usize]).await[ATTEMPTS as usize..], [(100, 100)]);
     assert_eq!(attempts(CAPACITY + 7, &[]).await[..2], [(7, 7), (107, 0)]);
 }
@@ -157,38 +162,61 @@ async fn a_symptom_has_no_text_unless_the_hook_names_its_kind() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_refused_large_body_the_whole_text_arrives_and_the_rest_of_the_json_follows() {
-    let (queue, seen) = (Queue::default(), RefCell::new(Vec::new()));
+    let (queue, seen) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
     (0..250).for_each(|number| queue.push(down(number, "answered 404")));
     let server = |message: Arc<Message>| {
         // A message without a text is retried after 503, but not after a chat's 400.
-        let status: u16 = [413, 204, 503, 400, 204][seen.borrow().len()];
+        let status: u16 = [413, 204, 503, 400, 204, 204][seen.borrow().len()];
         let body = body(&message);
         assert_eq!(body["dropped"], 0);
         let names = body["text"].as_str().unwrap().matches("mirror-").count();
         seen.borrow_mut().push((names, body["notifications"].as_array().unwrap().len()));
-        ready(webhook::check_status(&http::Response::builder().status(status).body(()).unwrap()))
+        ready(answer(status))
     };
     assert!(timeout(Duration::from_secs(60), queue.deliver_all("test", server)).await.is_err());
-    assert_eq!(seen.into_inner(), [(250, 250), (250, 100), (0, 100), (0, 100), (0, 50)]);
+    let seen = seen.into_inner();
+    assert!(seen[1].0 > 100 && seen[1].1 == 0, "{seen:?}");
+    assert_eq!((seen[0], &seen[2..]), ((250, 250), &[(0, 100), (0, 100), (0, 100), (0, 50)][..]));
 }
 
-#[tokio::test]
-async fn the_request_for_google_chat_has_only_the_text() {
-    let webhook = Webhook::new(WebhookUrl::parse("https://chat.googleapis.com?key=1").unwrap());
-    let request = webhook.request(&message("hello", 1)).unwrap();
-    assert_eq!(request.uri(), "/?key=1");
-    assert_eq!(request.into_body().collect().await.unwrap().to_bytes(), r#"{"text":"pingward: hello"}"#);
+#[tokio::test(start_paused = true)]
+async fn people_get_no_empty_message_and_the_text_alone_if_the_receiver_limits_the_size() {
+    let (queue, seen) = (Queue::open(None, Audience::People), RefCell::new(Vec::new()));
+    let symptom = Notification { is_symptom: true, ..moved(1, Standing::Warned) };
+    (0..500).for_each(|number| queue.push(down(number, "answered 404")));
+    let server = |message: Arc<Message>| {
+        queue.push(symptom.clone());
+        seen.borrow_mut().push(body(&message));
+        ready(answer(if message.to_json().len() > 4_096 { 400 } else { 200 }))
+    };
+    assert!(timeout(Duration::from_secs(3_600), queue.deliver_all("test", server)).await.is_err());
+    let seen = seen.into_inner();
+    assert!(seen.len() == 2 && seen[1]["text"].as_str().unwrap().starts_with("pingward: 500 nodes are down"));
 }
 
-#[tokio::test]
-async fn a_command_gets_the_message_as_data() {
+#[tokio::test(start_paused = true)]
+async fn what_was_not_delivered_is_sent_after_a_restart_and_only_then() {
     let folder = tempfile::tempdir().unwrap();
-    let hook = |script| CommandHook::new(&["sh", "-c", script].map(String::from), folder.path()).unwrap();
-    let message = message("$(echo a) `echo b` \"; echo c", 1);
-    hook("cat > input; printf %s \"$PINGWARD_TEXT\" > text").run(&message).await.unwrap();
-    let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
-    assert_eq!((read("input"), read("text")), (format!("{}\n", message.to_json()), message.text(MAIL_BYTES)));
-    assert!(hook("exit 3").run(&message).await.unwrap_err().message.ends_with("status: 3"));
+    let run = async |all: Vec<Notification>, status: u16| {
+        let (mut notifier, seen) =
+            (Notifier::new(&NotifyConfig::default()), Arc::new(tokio::sync::Mutex::new(Vec::new())));
+        let shared = Arc::clone(&seen);
+        notifier.add_hook("test".into(), Some(folder.path().join("queue.json")), move |message: Arc<Message>| {
+            shared.try_lock().unwrap().push(message.text(TEXT_BYTES));
+            ready(answer(status))
+        });
+        let sink = notifier.sink().unwrap();
+        all.into_iter().for_each(|notification| sink.send(notification));
+        notifier.finish().await;
+        let texts = seen.lock().await.clone();
+        (texts, sink.undelivered_alerts().map(String::from).collect::<Vec<_>>())
+    };
+    let outage = vec![down(1, "answered 404"), down(2, "answered 404")];
+    let text = Message { notifications: outage.clone(), ..Message::default() }.text(TEXT_BYTES);
+    run([outage, vec![Notification::new(Kind::Alert, 0, "no leader").of_alert("no_majority".into())]].concat(), 503)
+        .await;
+    assert_eq!(run(Vec::new(), 200).await, (vec![text], vec!["no_majority".to_owned()]));
+    assert_eq!(run(Vec::new(), 200).await, (vec![], vec![]));
 }
 
 #[test]
@@ -203,7 +231,7 @@ fn each_line_ends_with_its_link() {
 async fn an_alert_that_ends_while_the_receiver_is_unreachable_is_never_sent() {
     let alert =
         |kind: Kind, key: &str| Notification::new(kind, 0, &format!("{} {key}", kind.name())).of_alert(key.into());
-    let (queue, attempts) = (Queue::default(), RefCell::new(Vec::new()));
+    let (queue, attempts) = (Queue::open(None, Audience::Programs), RefCell::new(Vec::new()));
     ["no_majority", "history_short"].into_iter().for_each(|key| queue.push(alert(Kind::Alert, key)));
     let server = |message: Arc<Message>| {
         attempts.borrow_mut().push(message.text(TEXT_BYTES));

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::notify::condition::Condition;
-use api::notify::outages::{LONG_ROUND_MS, ReportedOutages, Round};
-use api::notify::reading::Reading;
-use api::notify::{Kind, Notification, Subject};
 use api::view::NodeDetail;
 use kernel::NodeId;
 use serde::{Deserialize, Serialize};
+
+use crate::condition::Condition;
+use crate::outages::{LONG_ROUND_MS, ReportedOutages, Round};
+use crate::reading::Reading;
+use crate::{Kind, Notification, Subject};
 
 /// The contents of the file that `--state` names. Keys are hex digits.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -92,8 +93,7 @@ impl Reported {
         all.extend(condition.changes_since(&before, subject));
         watched.condition = Some(condition);
         let reading = watched.reading.insert(Reading::of_detail(node, detail));
-        all.iter_mut().for_each(|notification| self.outages.annotate(notification, reading));
-        all
+        all.into_iter().filter_map(|notification| self.outages.annotate(notification, reading)).collect()
     }
 
     /// Notes that all nodes were read after a new round.
@@ -135,7 +135,8 @@ mod tests {
     use api::view::{Cause, CauseKind, ListMembership, NodeState, NodeView, OutageView};
 
     use super::*;
-    use crate::text::testing::KEY;
+
+    const KEY: &str = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
 
     /// Starts a watcher with the state file of another one.
     fn restarted(before: &Reported) -> Reported {

@@ -1,0 +1,159 @@
+// What the policies decide: in words for the first page, and over time for a policy's screen.
+
+import { html } from "../vendor/preact.js";
+import { capitalize, count, number, time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { Card, Loaded, Stat, empty, nodeLink } from "./basics.js";
+import { Chart, MAX_LINES, usePeriod } from "./chart.js";
+import { Table } from "./table.js";
+
+const SHOWN_DECISIONS = 4;
+const BUCKETS = 60;
+const COLORS = ["info", "good", "warn", "bad", "doubt"];
+
+const nodes = (value) => count(value, "node");
+const because = (reason) => reason && html`: <q>${reason}</q>`;
+const ROUND_WORDS = {
+  paid: (one) => `Paid ${count(one.points, "point")} to ${nodes(one.nodes)}`,
+  unpaid: (one) => `Paid nothing to ${nodes(one.nodes)}`,
+  charged: (one) => `Took ${count(-one.points, "point")} from ${nodes(one.nodes)}`,
+  passed: (one) => `${count(one.nodes, "service")} passed`,
+  failed: (one) => `${count(one.nodes, "service")} failed`,
+  unknown: (one) => `No result for ${count(one.nodes, "service")}`,
+};
+const MOVE_WORDS = {
+  good: "was back in good standing",
+  warned: "was warned",
+  suspended: "was suspended",
+  banned: "was banned",
+  probation: "returned on probation",
+};
+
+function roundLines(decisions) {
+  const others = decisions.slice(SHOWN_DECISIONS).reduce((sum, one) => sum + one.nodes, 0);
+  const line = (one) => html`${ROUND_WORDS[one.outcome](one)}${because(one.reason)}`;
+  return [...decisions.slice(0, SHOWN_DECISIONS).map(line), ...(others ? [`Other decisions for ${nodes(others)}`] : [])];
+}
+
+const moveLine = (move) =>
+  html`${nodeLink(move)} ${MOVE_WORDS[move.to]} at ${time(move.time_ms)}${["banned", "suspended", "warned"].includes(move.to) && because(move.reason)}`;
+
+const recordLines = (records) => [
+  ...(records?.signed ? [`Admitted ${count(records.signed, "record")}, which validators signed`] : []),
+  ...(records?.refused ? [`Refused ${count(records.refused, "record")}`] : []),
+];
+
+const SLOT_PARTS = {
+  check: { job: "Checks services", when: "In the last round", lines: (policy) => roundLines(policy.decisions) },
+  reward: { job: "Pays nodes", when: "In the last round", lines: (policy) => roundLines(policy.decisions) },
+  ban: { job: "Bans nodes", when: "Lately", lines: (policy) => policy.moves.map(moveLine) },
+  signing: { job: "Admits users' data", when: "So far", lines: (_, records) => recordLines(records) },
+};
+
+function PolicyTile({ policy, records }) {
+  const { job, when, lines } = SLOT_PARTS[policy.slot];
+  const decided = lines(policy, records);
+  return html`<div>
+    <h3>${job}: <a href="#/policies/${policy.slot}">${policy.name ?? "unnamed"}</a></h3>
+    <p class="muted">${decided.length > 0 ? `${when}:` : "No decision yet."}</p>
+    <ul class="decided">${decided.map((line) => html`<li>${line}</li>`)}</ul>
+  </div>`;
+}
+
+function Totals({ points, records, status }) {
+  const top = points?.top.map((one, at) => html`${at > 0 && ", "}${nodeLink(one)} ${number(one.points)}`);
+  return html`<div class="stats totals">
+    ${
+      points &&
+      html`<${Stat} label=${html`<a href="#/nodes?sort=-points">Points paid</a>`} value=${number(points.issued)} note=${top} />
+      <${Stat} label="Points claimed" value=${number(points.claimed)} note="by the owners of nodes" />`
+    }
+    ${
+      records &&
+      html`<${Stat} label=${html`<a href="#/records">Records sealed</a>`} value=${number(records.signed)}
+      note="users' data, signed by ${number(status.quorum)} of ${count(status.validators, "validator")}" />`
+    }
+  </div>`;
+}
+
+/** A part that the network does not use is left out. */
+export function LatestDecisions({ status }) {
+  const hasRecords = status.validators > 0;
+  const latest = useResource("v1/page/decisions");
+  const records = useResource(hasRecords ? "v1/validators" : null).data;
+  function content({ policies, points }) {
+    const used = policies.filter(({ slot }) => slot !== "signing" || hasRecords);
+    const supers =
+      status.voters > 1
+        ? `${number(status.voters)} supers ping the nodes, and agree on every decision through Raft.`
+        : "One super pings the nodes; several would agree on every decision through Raft.";
+    const isPlain = !points && !hasRecords;
+    return html`${!isPlain && html`<${Totals} points=${points} records=${records} status=${status} />`}
+      ${
+        used.length > 0 &&
+        html`<${Card} title="Policies and their latest decisions">
+        ${!isPlain && html`<p>${supers} Each policy is a WebAssembly component, which can be swapped while the network runs.</p>`}
+        <div class="columns">${used.map((policy) => html`<${PolicyTile} key=${policy.slot} policy=${policy} records=${records} />`)}</div>
+      <//>`
+      }`;
+  }
+  return html`<${Loaded} from=${latest}>${content}<//>`;
+}
+
+const labelOf = ({ outcome, reason }) => capitalize(!reason ? outcome : reason.startsWith(outcome) ? reason : `${outcome}: ${reason}`);
+const sumOf = (decisions, field) => decisions.reduce((sum, one) => sum + one[field], 0);
+
+/** One line for each of the most frequent decisions. The last line has all others. */
+function linesOf(buckets, field) {
+  const groups = [...Map.groupBy(buckets.flatMap((bucket) => bucket.decisions), labelOf)];
+  const weight = ([, decisions]) => Math.abs(sumOf(decisions, field));
+  const ranked = groups.filter(weight).sort((a, b) => weight(b) - weight(a)).map(([label]) => label);
+  // The alphabet keeps a line's colour when another one overtakes it.
+  const named = ranked.slice(0, ranked.length > MAX_LINES ? MAX_LINES - 1 : MAX_LINES).sort();
+  const selections = named.map((label) => [label, (one) => labelOf(one) === label]);
+  if (named.length < ranked.length) selections.push(["Others", (one) => !named.includes(labelOf(one))]);
+  const line = ([label, selects], at) => ({ label, color: COLORS[at], value: (row) => sumOf(row.decisions.filter(selects), field) });
+  return selections.map(line);
+}
+
+const SWAP_COLUMNS = {
+  Swap: (swap) => time(swap.time_ms),
+  "From round": (swap) => swap.round,
+  "New policy": (swap) => (swap.digest ? (swap.name ?? "unnamed") : "none"),
+};
+const PLOTS = {
+  reward: { "Points in a round": "points", "Nodes in a round": "nodes" },
+  ban: { "Changes of standing": "nodes" },
+  check: { "Services in a round": "nodes" },
+};
+
+export function DecisionsOverTime({ slot, query }) {
+  const { step, select, within } = usePeriod(query, BUCKETS);
+  const series = useResource(`v1/policies/${slot}/decisions?step=${step}&limit=${BUCKETS}`, { gapMs: step * 1_000 });
+  function content({ buckets, swaps }) {
+    const rows = within(buckets);
+    const marks = swaps.map((swap) => ({ time_ms: swap.time_ms, label: swap.name ?? "" }));
+    const plots = Object.entries(PLOTS[slot]).flatMap(([title, field]) => {
+      const lines = linesOf(rows, field);
+      // A plot keeps the lines with which it was created.
+      const key = `${title}${lines.map((line) => line.label)}`;
+      return lines.length > 0 ? [html`<h3>${title}</h3><${Chart} key=${key} rows=${rows} lines=${lines} marks=${marks} height=${160} />`] : [];
+    });
+    return html`${plots.length > 0 ? plots : empty("It decided nothing in this period.")}
+      <${Table} rows=${swaps.toReversed()} columns=${SWAP_COLUMNS} />`;
+  }
+  return html`<${Card} title="Decisions by reason" actions=${select}><${Loaded} from=${series}>${content}<//><//>`;
+}
+
+const REFUSAL_COLUMNS = { Reason: (row) => row.reason, Records: (row) => number(row.records) };
+
+/** `summary` is the resource `/v1/records/summary`. */
+export function Refusals({ summary }) {
+  const examined = summary.data?.examined;
+  const note = examined > 0 && html`<span class="muted">among the latest ${count(examined, "record")}</span>`;
+  return html`<${Card} title="Refused, by reason" actions=${note}>
+    <${Loaded} from=${summary}>
+      ${({ refusals }) => html`<${Table} rows=${refusals} columns=${REFUSAL_COLUMNS} none="No recent record was refused." />`}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,48 @@
+//! A member's claims and penalties, and their sentences.
+
+use api::view::EntryView;
+use api::view::explanation::{Claims, Explanation};
+use kernel::base::format::pluralize;
+use kernel::members::Member;
+use kernel::points::ledger::Account;
+use kernel::{LineKind, NodeId, State};
+use store::{AccountLine, Store, StoreError};
+
+use super::sentences::because;
+use super::spans::Sentence;
+
+const SHOWN: usize = 5;
+/// Number of the account's latest lines that are searched. Rewards are not among them.
+const SEARCHED: usize = 200;
+
+/// The latest claims and penalties, newest first. Blocks the thread.
+pub(super) fn read(store: &Store, node: NodeId) -> Result<Vec<AccountLine>, StoreError> {
+    let lines = store.lines(node, None, None, SEARCHED)?.items.into_iter().rev();
+    // An owner's key also has the claims for its other nodes.
+    let is_own = |item: &AccountLine| item.line.from == Account::Earned(node);
+    let is_wanted = |item: &AccountLine| matches!(item.line.kind, LineKind::Claim | LineKind::Penalty);
+    Ok(lines.filter(is_own).filter(is_wanted).take(SHOWN).collect())
+}
+
+pub(super) fn view(lines: &[AccountLine], (node, member): (NodeId, &Member), state: &State) -> Claims {
+    Claims {
+        claimed: member.hot.claimed.0.saturating_sub(member.paid_out().0),
+        penalties: member.hot.penalties.0,
+        latest: lines.iter().map(|line| EntryView::of(line, Some(node), state)).collect(),
+    }
+}
+
+pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
+    let Claims { claimed, penalties, latest } = &explanation.claims;
+    let points = |points: &i64| pluralize(points, "point", "points");
+    let sums = [
+        (*claimed > 0).then(|| format!("Claims have taken {} of its balance so far.", points(claimed))),
+        (*penalties > 0).then(|| format!("It has lost {} to penalties.", points(penalties))),
+    ];
+    let sentence = |entry: &EntryView| {
+        let (amount, reason) = (points(&entry.points), because(entry.reason.as_ref()));
+        let what = if entry.kind == LineKind::Claim.name() { "a claim took" } else { "a penalty cost" };
+        Sentence::from("At ").time(entry.time_ms).text(format!(", {what} {amount}{reason}"))
+    };
+    sums.into_iter().flatten().map(Sentence::from).chain(latest.iter().map(sentence)).collect()
+}

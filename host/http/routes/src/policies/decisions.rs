@@ -1,0 +1,262 @@
+//! What the policies of a slot decided over time, by reason, and when they were swapped.
+//!
+//! Invariant: a request decodes the columns of at most one round for each bucket, and only once for all readers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::problem::{Code, Problem};
+use api::view::non_empty;
+use axum::extract::State;
+use kernel::policies::decide::{Description, Slot};
+use kernel::{Digest, Move, MoveCause, RoundId, RoundRecord};
+use parking_lot::Mutex;
+use rest::input::QueryParams;
+use rest::paging::MAX_PAGE_ITEMS;
+use serde::Serialize;
+use store::{Seek, Store, StoreError};
+use utoipa::ToSchema;
+
+use crate::App;
+use crate::path::PathParam;
+use crate::response::ReadResponse;
+use crate::rounds::series::{SeriesQuery, Window};
+
+/// Most changes of standing that one request reads.
+const MAX_MOVES: usize = 20_000;
+/// Most rounds whose rewards stay counted. The console's four periods need half of them.
+const CACHED_ROUNDS: usize = 1_000;
+
+/// The decisions of a slot in the latest rounds.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Decisions {
+    /// The buckets, oldest first. Those of `ban` begin later than requested if they would have over 20,000 decisions.
+    pub buckets: Vec<DecisionBucket>,
+    /// The changes of the active policy in these rounds, oldest first.
+    pub swaps: Vec<Swap>,
+}
+
+/// The decisions of consecutive rounds.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct DecisionBucket {
+    /// The last round.
+    pub round: u64,
+    /// Time of its settlement, ms since 1970.
+    pub time_ms: u64,
+    /// For `reward` and `check`, the decisions of that round. For `ban`, the changes of standing in all rounds.
+    pub decisions: Vec<Decision>,
+}
+
+/// The members that got the same decision for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Decision {
+    /// For `reward`: `paid`, `unpaid` or `charged`. For `ban`: the new standing. For `check`: `passed`, `failed` or
+    /// `unknown`.
+    pub outcome: &'static str,
+    /// The policy's reason; null if it gave none, and for a check.
+    pub reason: Option<String>,
+    /// Number of members.
+    pub nodes: u64,
+    /// The sum of their points; null unless the slot is `reward`.
+    pub points: Option<i64>,
+}
+
+/// The first round of another policy, or of another config.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Swap {
+    /// Round number.
+    pub round: u64,
+    /// Time of its settlement, ms since 1970.
+    pub time_ms: u64,
+    /// Digest of the new policy; null if the slot has had none since.
+    pub digest: Option<String>,
+    /// Its name; null if it has none.
+    pub name: Option<String>,
+}
+
+/// Returns what a slot decided in the latest rounds, by reason, with the swaps of its policy.
+#[utoipa::path(get, path = "/v1/policies/{slot}/decisions", tag = "read",
+    params(("slot" = String, Path, description = "`reward`, `ban` or `check`"), SeriesQuery),
+    responses((status = 200, body = Decisions)))]
+pub async fn decisions(
+    State(app): State<App>,
+    PathParam(slot): PathParam<Slot>,
+    QueryParams(query): QueryParams<SeriesQuery>,
+) -> Result<ReadResponse<Decisions>, Problem> {
+    if slot == Slot::Signing {
+        let detail = "the signing policy decides no rounds: it runs when records arrive";
+        return Err(Problem::new(Code::NotOfRounds, detail).hint("/v1/records/summary counts its refusals by reason"));
+    }
+    let (window, caches) = (query.window()?, Arc::clone(&app.caches));
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    app.history(freshness, move |store| read(store, &caches.rewards, slot, window), |decisions, _| decisions).await
+}
+
+fn read(store: &Store, rewards: &RewardCache, slot: Slot, window: Window) -> Result<Decisions, StoreError> {
+    let (mut heads, mut changes) = (BTreeMap::new(), Vec::new());
+    let (mut first, mut before) = (None, None);
+    window.read(store, |bucket, head| {
+        let policy = policy_of(&head, slot);
+        if before.replace(policy).is_some_and(|before| before != policy) {
+            changes.push((head.round, head.now_ms, policy));
+        }
+        first.get_or_insert(head.round);
+        heads.insert(bucket, head);
+    })?;
+    let mut moves = BTreeMap::new();
+    if let Some(first) = first.filter(|_| slot == Slot::Ban) {
+        let incomplete = read_moves(store, first, |moved| {
+            let of_bucket: &mut Tally = moves.entry(window.bucket_of(moved.round)).or_default();
+            of_bucket.add(moved.to.name(), non_empty(&moved.reason), None);
+        })?;
+        heads.retain(|bucket, _| incomplete.is_none_or(|round| *bucket > window.bucket_of(round)));
+    }
+    let mut buckets = Vec::new();
+    for (bucket, head) in heads {
+        let decisions = match slot {
+            Slot::Ban => moves.remove(&bucket).unwrap_or_default().into_decisions(),
+            Slot::Reward | Slot::Check | Slot::Signing => of_round(store, rewards, slot, &head)?,
+        };
+        buckets.push(DecisionBucket { round: head.round.0, time_ms: head.now_ms, decisions });
+    }
+    let mut swaps = Vec::new();
+    for (round, time_ms, policy) in changes {
+        let name = non_empty(&description_of(store, policy)?.name);
+        swaps.push(Swap { round: round.0, time_ms, digest: policy.map(|digest| digest.to_string()), name });
+    }
+    Ok(Decisions { buckets, swaps })
+}
+
+/// What the reward policy or the check decided in a round. The other slots decide nothing about most members.
+pub(super) fn of_round(
+    store: &Store,
+    rewards: &RewardCache,
+    slot: Slot,
+    head: &RoundRecord,
+) -> Result<Vec<Decision>, StoreError> {
+    match (slot, head.checks) {
+        (Slot::Reward, _) => rewards.get(store, head.round),
+        (Slot::Check, Some(checks)) => {
+            let counts = [("passed", checks.passed), ("failed", checks.failed), ("unknown", checks.unknown)];
+            let decision =
+                |(outcome, nodes): (_, u32)| Decision { outcome, reason: None, nodes: nodes.into(), points: None };
+            Ok(counts.into_iter().filter(|(_, nodes)| *nodes > 0).map(decision).collect())
+        }
+        (Slot::Check | Slot::Ban | Slot::Signing, _) => Ok(Vec::new()),
+    }
+}
+
+/// Visits the changes of standing since a round that no operator made, newest first. If there are too many, it returns
+/// the round in which it stopped.
+fn read_moves(store: &Store, since: RoundId, mut visit: impl FnMut(&Move)) -> Result<Option<RoundId>, StoreError> {
+    let (mut seek, mut count) = (None, 0);
+    loop {
+        let page = store.moves(None, seek, MAX_PAGE_ITEMS.into())?;
+        count += page.items.len();
+        let wanted = |moved: &&Move| moved.round >= since && !matches!(moved.by, MoveCause::Operator(_));
+        page.items.iter().rev().filter(wanted).for_each(&mut visit);
+        match page.previous.filter(|oldest| oldest.round >= since) {
+            None => return Ok(None),
+            Some(oldest) if count >= MAX_MOVES => return Ok(Some(oldest.round)),
+            Some(oldest) => seek = Some(Seek::Before(oldest)),
+        }
+    }
+}
+
+fn policy_of(round: &RoundRecord, slot: Slot) -> Option<Digest> {
+    round.slot_record(slot)?.policy
+}
+
+fn description_of(store: &Store, policy: Option<Digest>) -> Result<Description, StoreError> {
+    let row = policy.map(|policy| store.past_policy(policy)).transpose()?.flatten();
+    Ok(row.map(|row| row.description).unwrap_or_default())
+}
+
+/// The number of members and their points, by outcome and reason.
+#[derive(Debug)]
+struct Tally<Reason = Option<String>>(BTreeMap<(&'static str, Reason), (u64, Option<i64>)>);
+
+impl<Reason> Default for Tally<Reason> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<Reason: Ord> Tally<Reason> {
+    fn add(&mut self, outcome: &'static str, reason: Reason, points: Option<i64>) {
+        let (nodes, sum) = self.0.entry((outcome, reason)).or_default();
+        *nodes += 1;
+        *sum = points.map(|points| sum.unwrap_or(0).saturating_add(points));
+    }
+
+    /// The most frequent decision comes first.
+    fn into_decisions_with(self, text: impl Fn(Reason) -> Option<String>) -> Vec<Decision> {
+        let decision = |((outcome, reason), (nodes, points))| Decision { outcome, reason: text(reason), nodes, points };
+        let mut decisions: Vec<_> = self.0.into_iter().map(decision).collect();
+        decisions.sort_by_key(|decision| std::cmp::Reverse(decision.nodes));
+        decisions
+    }
+}
+
+impl Tally {
+    fn into_decisions(self) -> Vec<Decision> {
+        self.into_decisions_with(|reason| reason)
+    }
+}
+
+/// The counted rewards of the rounds that readers have asked for. A settled round never changes.
+#[derive(Debug, Default)]
+pub struct RewardCache(Mutex<BTreeMap<RoundId, Vec<Decision>>>);
+
+impl RewardCache {
+    fn get(&self, store: &Store, round: RoundId) -> Result<Vec<Decision>, StoreError> {
+        if let Some(known) = self.0.lock().get(&round) {
+            return Ok(known.clone());
+        }
+        // History may have deleted the round meanwhile.
+        let Some(record) = store.round(round)? else { return Ok(Vec::new()) };
+        let description = description_of(store, policy_of(&record, Slot::Reward))?;
+        let decisions = count_rewards(&record.points, &record.reasons, &description);
+        let mut rounds = self.0.lock();
+        if rounds.len() >= CACHED_ROUNDS {
+            rounds.clear();
+        }
+        rounds.insert(round, decisions.clone());
+        Ok(decisions)
+    }
+}
+
+/// `reasons` is empty if the policy made no decision.
+fn count_rewards(points: &[i64], reasons: &[u16], description: &Description) -> Vec<Decision> {
+    let mut tally = Tally::default();
+    for (&points, &reason) in points.iter().zip(reasons) {
+        let outcome = match points {
+            1.. => "paid",
+            0 => "unpaid",
+            _ => "charged",
+        };
+        tally.add(outcome, reason, Some(points));
+    }
+    tally.into_decisions_with(|code| non_empty(description.reason_text(code)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rewards_are_counted_by_outcome_and_reason() {
+        let description = Description { reasons: vec!["was up".into(), "was slow".into()], ..Description::default() };
+        let counted = count_rewards(&[10, 0, 12, -3, 5], &[1, 0, 1, 2, 2], &description);
+        let rows: Vec<_> =
+            counted.iter().map(|one| (one.outcome, one.reason.as_deref(), one.nodes, one.points)).collect();
+        let expected = [
+            ("paid", Some("was up"), 2, Some(22)),
+            ("charged", Some("was slow"), 1, Some(-3)),
+            ("paid", Some("was slow"), 1, Some(5)),
+            ("unpaid", None, 1, Some(0)),
+        ];
+        assert_eq!(rows, expected);
+        assert_eq!(count_rewards(&[0, 0], &[], &description), []);
+    }
+}

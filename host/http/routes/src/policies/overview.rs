@@ -1,0 +1,148 @@
+//! The policies and the points on the first page. Every visitor reads this, so it is made once in a round.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use api::problem::Problem;
+use api::view::{MoveView, name_of, non_empty, points_of};
+use axum::extract::State;
+use kernel::members::Member;
+use kernel::policies::decide::Slot;
+use kernel::{Move, MoveCause, NodeId, State as Cluster};
+use rest::input::{QueryParams, ReadQuery};
+use serde::Serialize;
+use store::{Store, StoreError};
+use utoipa::ToSchema;
+
+use super::decisions::{Decision, RewardCache, of_round};
+use crate::App;
+use crate::response::{ReadResponse, Rendered};
+
+const TOP_EARNERS: usize = 3;
+/// Number of the latest changes of standing that are searched.
+const LATEST_MOVES: usize = 200;
+
+/// What the policies decided last.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PageDecisions {
+    /// The active policies. A reward policy is left out until the network pays, and a check while checks are off.
+    pub policies: Vec<PagePolicy>,
+    /// Null if the network has never paid.
+    pub points: Option<PagePoints>,
+}
+
+/// An active policy.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PagePolicy {
+    /// `reward`, `ban`, `signing` or `check`.
+    pub slot: &'static str,
+    /// Its name; null if it has none.
+    pub name: Option<String>,
+    /// For `reward` and `check`, the decisions of the last settled round, the most frequent one first.
+    pub decisions: Vec<Decision>,
+    /// For `ban`, the latest change to each standing, newest first. Changes by operators are left out.
+    pub moves: Vec<MoveView>,
+}
+
+/// The points of the network.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct PagePoints {
+    /// All points that were ever issued.
+    pub issued: i64,
+    /// The points that the present members have claimed or were paid out.
+    pub claimed: i64,
+    /// The three members with the most points.
+    pub top: Vec<Earner>,
+}
+
+/// A member with its points.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Earner {
+    /// Its public key.
+    pub node: String,
+    /// Display name; null if it has none.
+    pub name: Option<String>,
+    /// As in `/v1/nodes`.
+    pub points: i64,
+}
+
+/// Returns the active policies with their latest decisions, and the points that were paid.
+#[utoipa::path(get, path = "/v1/page/decisions", tag = "read", params(ReadQuery), responses((status = 200, body = PageDecisions)))]
+pub async fn page_decisions(
+    State(app): State<App>,
+    QueryParams(query): QueryParams<ReadQuery>,
+) -> Result<ReadResponse<Rendered>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    let caches = Arc::clone(&app.caches);
+    let read = async {
+        let points =
+            app.fold_members(freshness, PointSums::default(), PointSums::add, PointSums::into_view).await?.body;
+        let read_store = move |store: &Store| Latest::read(store, &caches.rewards);
+        app.history(freshness, read_store, |latest, state| latest.into_view(points, state)).await
+    };
+    app.caches.latest_decisions.get(&app, freshness, read).await
+}
+
+#[derive(Debug, Default)]
+struct PointSums {
+    claimed: i64,
+    top: BTreeSet<(Reverse<i64>, NodeId)>,
+}
+
+impl PointSums {
+    fn add(&mut self, node: &NodeId, member: &Member, _: &Cluster) {
+        self.claimed = self.claimed.saturating_add(member.hot.claimed.0);
+        let points = points_of(member);
+        if points > 0 && self.top.insert((Reverse(points), *node)) && self.top.len() > TOP_EARNERS {
+            self.top.pop_last();
+        }
+    }
+
+    fn into_view(self, state: &Cluster) -> Option<PagePoints> {
+        let earner = |(Reverse(points), node): (_, NodeId)| Earner {
+            node: node.to_string(),
+            name: name_of(state, &node),
+            points,
+        };
+        let (issued, claimed) = (state.meta.issued.0, self.claimed);
+        (issued > 0).then(|| PagePoints { issued, claimed, top: self.top.into_iter().map(earner).collect() })
+    }
+}
+
+/// The latest decisions in history.
+#[derive(Debug, Default)]
+struct Latest {
+    rewards: Vec<Decision>,
+    checks: Vec<Decision>,
+    moves: Vec<Move>,
+}
+
+impl Latest {
+    fn read(store: &Store, rewards: &RewardCache) -> Result<Self, StoreError> {
+        let Some(head) = store.rounds(None, 1)?.items.pop() else { return Ok(Self::default()) };
+        let mut moves: Vec<Move> = Vec::new();
+        for moved in store.moves(None, None, LATEST_MOVES)?.items.into_iter().rev() {
+            if !matches!(moved.by, MoveCause::Operator(_)) && moves.iter().all(|later| later.to != moved.to) {
+                moves.push(moved);
+            }
+        }
+        let of = |slot| of_round(store, rewards, slot, &head);
+        Ok(Self { rewards: of(Slot::Reward)?, checks: of(Slot::Check)?, moves })
+    }
+
+    fn into_view(self, points: Option<PagePoints>, state: &Cluster) -> PageDecisions {
+        let moves = self.moves.iter().map(|moved| MoveView::of(moved, state)).collect();
+        let slots = [
+            (Slot::Check, state.running_check().is_some(), self.checks, Vec::new()),
+            (Slot::Reward, points.is_some(), self.rewards, Vec::new()),
+            (Slot::Ban, true, Vec::new(), moves),
+            (Slot::Signing, true, Vec::new(), Vec::new()),
+        ];
+        let policy = |(slot, is_used, decisions, moves): (Slot, bool, _, _)| {
+            let (_, row) = state.active(slot).filter(|_| is_used)?;
+            Some(PagePolicy { slot: slot.name(), name: non_empty(&row.description.name), decisions, moves })
+        };
+        PageDecisions { policies: slots.into_iter().filter_map(policy).collect(), points }
+    }
+}

@@ -1,0 +1,136 @@
+//! Delivers notifications to hooks. The program supplies the function that makes one attempt.
+//!
+//! Each hook has its own queue and task, so a hook that hangs delays neither the node nor the other hook.
+//!
+//! Invariant: a notification stays in its queue's file until the hook has accepted it, or its attempts are used up.
+
+mod message;
+mod queue;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::NotifyConfig;
+pub use message::{MAIL_BYTES, Message, TEXT_BYTES};
+use queue::Queue;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::Notification;
+
+/// How long a process that stops waits for the delivery of its last notifications.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why an attempt failed.
+#[derive(Debug)]
+pub struct DeliveryError {
+    /// What happened, and what to do.
+    pub message: String,
+    /// The shortest wait before a retry; `None` if a retry would fail in the same way.
+    pub retry_after: Option<Duration>,
+}
+
+impl DeliveryError {
+    pub fn temporary(message: impl Into<String>) -> Self {
+        Self { message: message.into(), retry_after: Some(Duration::ZERO) }
+    }
+}
+
+/// The notification as the hooks of a config get it; `None` if they do not want it.
+pub fn select(config: &NotifyConfig, mut notification: Notification) -> Option<Notification> {
+    // A receiver that names a kind wants to read it, and may not get the texts about outages.
+    notification.is_symptom &= config.kinds.is_empty();
+    config.wants(notification.kind).then_some(notification)
+}
+
+/// Receives the notifications of a sender.
+#[derive(Clone)]
+pub struct Sink {
+    receive: Arc<dyn Fn(Notification) + Send + Sync>,
+    queues: Vec<Arc<Queue>>,
+}
+
+impl Sink {
+    /// A sink that passes each notification to a function, which must not block.
+    pub fn new(receive: impl Fn(Notification) + Send + Sync + 'static) -> Self {
+        Self { receive: Arc::new(receive), queues: Vec::new() }
+    }
+
+    pub fn send(&self, notification: Notification) {
+        (self.receive)(notification);
+    }
+
+    /// Stores what waits for the hooks. Call it before storing what was reported, so that a crash loses nothing.
+    pub async fn store(&self) {
+        for queue in &self.queues {
+            queue.store().await;
+        }
+    }
+
+    /// The keys of the alerts that the last run could not deliver. They may have ended since, so they are not queued again.
+    pub fn undelivered_alerts(&self) -> impl Iterator<Item = &str> {
+        self.queues.iter().flat_map(|queue| &queue.undelivered_alerts).map(String::as_str)
+    }
+}
+
+impl fmt::Debug for Sink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sink").finish_non_exhaustive()
+    }
+}
+
+/// The running hooks of a process.
+pub struct Notifier {
+    queues: Vec<Arc<Queue>>,
+    config: NotifyConfig,
+    tasks: JoinSet<()>,
+}
+
+impl Notifier {
+    pub fn new(config: &NotifyConfig) -> Self {
+        Self { queues: Vec::new(), config: config.clone(), tasks: JoinSet::new() }
+    }
+
+    /// Starts the task of a hook, beginning with what its `file` has left from the last run. `name` is for the log.
+    pub fn add_hook<F>(
+        &mut self,
+        name: String,
+        file: Option<PathBuf>,
+        attempt: impl Fn(Arc<Message>) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<(), DeliveryError>> + Send,
+    {
+        tracing::info!(hook = %name, "sending notifications");
+        let queue = Arc::new(Queue::open(file, self.config.audience));
+        self.queues.push(Arc::clone(&queue));
+        self.tasks.spawn(async move { queue.deliver_all(&name, attempt).await });
+    }
+
+    /// Queues notifications for all hooks; `None` if there is no hook.
+    pub fn sink(&self) -> Option<Sink> {
+        let (queues, config) = (self.queues.clone(), self.config.clone());
+        let sink = Sink::new(move |notification| {
+            if let Some(notification) = select(&config, notification) {
+                queues.iter().for_each(|queue| queue.push(notification.clone()));
+            }
+        });
+        (!self.queues.is_empty()).then(|| Sink { queues: self.queues.clone(), ..sink })
+    }
+
+    /// Delivers the queued notifications within a short time limit, and stores the rest.
+    pub async fn finish(mut self) {
+        self.queues.iter().for_each(|queue| queue.close());
+        if timeout(FINISH_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} }).await.is_err() {
+            tracing::warn!("stopping before all notifications were delivered");
+            self.tasks.shutdown().await;
+        }
+        for queue in &self.queues {
+            queue.store().await;
+        }
+    }
+}
