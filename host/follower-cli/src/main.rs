@@ -60,7 +60,7 @@ enum Command {
     Config(setup::config::ConfigCommand),
     Status(read::status::Status),
     Explain(read::explain::Explain),
-    Nodes(read::nodes::Nodes),
+    Nodes(Box<read::nodes::Nodes>),
     Events(read::events::Watch),
     Earnings(owner::earnings::Earnings),
     Accounts(owner::accounts::Accounts),

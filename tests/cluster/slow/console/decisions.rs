@@ -1,6 +1,6 @@
 //! The demo's console shows what the policies decide.
 
-use cluster::kit::{get, start_demo};
+use cluster::kit::{get, start_demo, until};
 
 use super::tab::Tab;
 
@@ -26,9 +26,10 @@ fn the_demo_shows_pay_a_ban_a_return_a_claim_a_record_and_a_swap() {
         "(all => all[0] > all.at(-1) && all.every((one, at) => !at || one <= all[at - 1]))({points})"
     ));
 
-    let rewards = get(&api, "/v1/rewards");
-    let claimant =
-        rewards["rewards"].as_array().unwrap().iter().find(|node| node["claimed"] != node["paid_out"]).unwrap();
+    let claimant = until("a claim", || {
+        let rewards = get(&api, "/v1/rewards");
+        rewards["rewards"].as_array()?.iter().find(|node| node["claimed"] != node["paid_out"]).cloned()
+    });
     tab.open(&api, &format!("nodes/{}", claimant["node"].as_str().unwrap()));
     tab.see(".card h2", "Claims and penalties");
 

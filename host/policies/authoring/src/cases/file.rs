@@ -81,14 +81,26 @@ pub(super) struct Start {
 
 /// The labels of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "BTreeMap<String, String>")]
+#[serde(try_from = "BTreeMap<String, LabelValue>")]
 pub(super) struct RowLabels(pub(super) Labels);
 
-impl TryFrom<BTreeMap<String, String>> for RowLabels {
+/// Labels are texts, but people write a quantity without quotes.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "a label is a text or a whole number")]
+enum LabelValue {
+    Text(String),
+    Number(i64),
+}
+
+impl TryFrom<BTreeMap<String, LabelValue>> for RowLabels {
     type Error = LabelError;
 
-    fn try_from(pairs: BTreeMap<String, String>) -> Result<Self, LabelError> {
-        Labels::new(pairs).map(Self)
+    fn try_from(pairs: BTreeMap<String, LabelValue>) -> Result<Self, LabelError> {
+        let text = |value| match value {
+            LabelValue::Text(text) => text,
+            LabelValue::Number(number) => number.to_string(),
+        };
+        Labels::new(pairs.into_iter().map(|(key, value)| (key, text(value))).collect::<BTreeMap<_, _>>()).map(Self)
     }
 }
 

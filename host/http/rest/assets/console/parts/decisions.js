@@ -66,7 +66,7 @@ function Totals({ points, records, status }) {
     ${
       points &&
       html`<${Stat} label=${html`<a href="#/nodes?sort=-points">Points paid</a>`} value=${number(points.issued)} note=${top} />
-      <${Stat} label="Points claimed" value=${number(points.claimed)} note="by the owners of nodes" />`
+      <${Stat} label="Points claimed" value=${number(points.claimed)} note="by the owners of nodes, or paid out to them" />`
     }
     ${
       records &&
