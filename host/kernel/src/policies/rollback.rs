@@ -44,7 +44,9 @@ impl State {
     /// The scheduled activation that a rollback would cancel. A scheduled rollback is none, so a repeat changes nothing.
     pub fn cancellable(&self, slot: Slot) -> Option<ScheduledActivation> {
         let row = &self.slot(slot).row;
-        let scheduled = row.scheduled.filter(|it| !it.is_rollback && self.has(Rule::OneStepRollback))?;
+        // A repeated activation of the active policy is no step. Cancelling it would keep the policy that should go.
+        let is_step = |it: &ScheduledActivation| !it.is_rollback && it.policy != row.active;
+        let scheduled = row.scheduled.filter(|it| is_step(it) && self.has(Rule::OneStepRollback))?;
         let is_rollback = |last: &LastRollback| {
             scheduled.policy == Some(last.to)
                 && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
