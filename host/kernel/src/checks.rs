@@ -19,7 +19,7 @@ use minicbor::{Decode, Encode};
 
 use crate::policies::PolicyRow;
 use crate::policies::decide::Slot;
-use crate::{Rule, State};
+use crate::{Feature, State};
 
 pub(crate) mod addresses;
 pub mod common_cause;
@@ -94,7 +94,7 @@ impl fmt::Display for CheckMode {
 impl State {
     /// The mode of the round after the last settled one. A single super can have the setting before it has feature level 5.
     pub fn check_mode(&self) -> CheckMode {
-        if self.has(Rule::Checks) { self.meta.settings.check_mode() } else { CheckMode::Off }
+        if self.has(Feature::Checks) { self.meta.settings.check_mode() } else { CheckMode::Off }
     }
 
     /// The active check; `None` if there is none, or if checks are off.

@@ -20,8 +20,8 @@ use crate::members::reliability::Tally;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
 use crate::{
-    Amount, Claimed, Digest, FeatureLevel, Ip, MemberNumber, NodeId, Points, ProtocolVersion, Rejection, RoundId, Rule,
-    Standing,
+    Amount, Claimed, Digest, Feature, FeatureLevel, Ip, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
+    RoundId, Standing,
 };
 
 mod absence;
@@ -349,7 +349,7 @@ impl Member {
 
     /// Sets [`Profile::restriction_changed_ms`]. A dropped member keeps the time at which it was dropped.
     pub(crate) fn note_restriction_change(&mut self, level: FeatureLevel, now_ms: u64) {
-        if level.has(Rule::RestrictionTimes) && !self.is_dropped() {
+        if level.has(Feature::RestrictionTimes) && !self.is_dropped() {
             self.profile.restriction_changed_ms = self.profile.restriction_changed_ms.max(Some(now_ms));
         }
     }

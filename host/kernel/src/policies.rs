@@ -14,8 +14,8 @@ use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_R
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::{Description, Fault, FaultKind, Slot};
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, LogIndex, NodeId, PolicyEventKind,
-    PolicyStep, Rejection, Reply, RoundId, RowWrite, Rule, Seat, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, LogIndex, NodeId,
+    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Seat, State,
 };
 
 pub mod approval;
@@ -255,7 +255,7 @@ impl State {
     /// Then two policies without a named schema share memory only if they have the same component.
     pub(crate) fn inherits(&self, old: &PolicyRow, new: &PolicyRow) -> bool {
         let is_same_kind = !new.description.memory_schema.is_empty() || old.component == new.component;
-        same_schema(&old.description, &new.description) && (is_same_kind || !self.has(Rule::StrikesPerPolicy))
+        same_schema(&old.description, &new.description) && (is_same_kind || !self.has(Feature::StrikesPerPolicy))
     }
 
     /// Whether `policy` would take over the memory of the slot's active policy.
@@ -268,7 +268,7 @@ impl State {
 
     /// Number of members whose strikes would start at 0, or be restored, if `policy` became active in the slot.
     pub fn strikes_reset(&self, slot: Slot, policy: Digest) -> u64 {
-        if slot != Slot::Ban || !self.has(Rule::StrikesPerPolicy) || self.would_inherit(slot, policy) {
+        if slot != Slot::Ban || !self.has(Feature::StrikesPerPolicy) || self.would_inherit(slot, policy) {
             return 0;
         }
         self.members.values().filter(|member| member.hot.strikes > 0).count() as u64
@@ -326,7 +326,7 @@ impl State {
         // A repeated request must not start the notice period again.
         let is_repeated = |s: &ScheduledActivation| {
             let has_round = round.map_or(s.round <= earliest, |round| round == s.round);
-            self.has(Rule::IdempotentOperations) && s.policy == Some(policy) && !s.is_rollback && has_round
+            self.has(Feature::IdempotentOperations) && s.policy == Some(policy) && !s.is_rollback && has_round
         };
         let (memory_empty, strikes_reset) = (self.memory_empty(slot, policy), self.strikes_reset(slot, policy));
         if let Some(first) = self.slot(slot).row.scheduled.filter(is_repeated) {
@@ -361,7 +361,7 @@ impl State {
     }
 
     fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, fx: &mut Effects) {
-        let forgets_replaced_rollback = self.has(Rule::OneStepRollback);
+        let forgets_replaced_rollback = self.has(Feature::OneStepRollback);
         let row = &mut self.slot_mut(slot).row;
         let cancelled = row.scheduled.replace(scheduled);
         if forgets_replaced_rollback {
@@ -388,9 +388,9 @@ impl State {
     /// none, it schedules the builtin policy, and without that the slot becomes neutral.
     pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, fx: &mut Effects) {
         let max_faults = self.meta.settings.return_faults as usize;
-        let leader = self.meta.leader.filter(|_| self.has(Rule::DeadlineLeaders));
+        let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
-        let continues_series = fault.is_some() && self.has(Rule::FaultSeries);
+        let continues_series = fault.is_some() && self.has(Feature::FaultSeries);
         let row = &self.slot(slot).row;
         let may_return = |digest: &Digest| Some(*digest) != row.active && self.check_approved(digest).is_ok();
         let target = row.rollback_target().filter(may_return).or(row.builtin.filter(may_return));

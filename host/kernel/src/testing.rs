@@ -47,7 +47,7 @@ pub fn start_term(term: u64, leader: NodeId, now_ms: u64) -> Command {
     Command::StartTerm(StartTerm { term: Term(term), leader, now_ms })
 }
 
-/// For tests of earlier levels. Product code names a [`Rule`](crate::Rule) instead.
+/// For tests of earlier levels. Product code names a [`Feature`](crate::Feature) instead.
 impl FeatureLevel {
     pub const ONE: Self = Self(1);
     pub const TWO: Self = Self(2);

@@ -18,7 +18,7 @@ use crate::base::limits::{
     UNCONFIRMED_JUMPS,
 };
 use crate::operator::operate::Decision;
-use crate::{ChangeLogEntry, ChangeSubject, Effects, LogIndex, Meta, Rejection, Reply, Rule, State};
+use crate::{ChangeLogEntry, ChangeSubject, Effects, Feature, LogIndex, Meta, Rejection, Reply, State};
 
 pub mod clock;
 #[cfg(test)]
@@ -205,7 +205,7 @@ impl State {
     }
 
     pub(crate) fn adjust_time(&mut self, adjust: &AdjustTime, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Rule::TimeCorrections)?;
+        self.require(Feature::TimeCorrections)?;
         if adjust.after != self.meta.time_changed_at() || adjust.clocks.differing_ms.len() > usize::from(SEATS) {
             return Err(Rejection::Malformed { what: "the adjustment of the time: it is outdated or invalid".into() });
         }
@@ -217,7 +217,7 @@ impl State {
 
     /// Moves the time to the clock of a super that restores a backup. The backup's age is a jump like any other.
     pub(crate) fn resume_time(&mut self, clock_ms: u64, fx: &mut Effects) -> u64 {
-        if self.has(Rule::TimeCorrections) && clock_ms > self.meta.stamp_ms.saturating_add(CLOCK_OFF_MS) {
+        if self.has(Feature::TimeCorrections) && clock_ms > self.meta.stamp_ms.saturating_add(CLOCK_OFF_MS) {
             self.follow_clocks(clock_ms, fx);
         }
         if let Some(time) = &mut self.meta.time {

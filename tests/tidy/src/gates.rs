@@ -1,4 +1,4 @@
-//! Product code asks for a named `Rule`, and never for the number of a feature level.
+//! Product code asks for a named `Feature`, and never for the number of a feature level.
 //!
 //! The numbered constants need the kernel's feature `testing`, but a build of the whole workspace turns that on.
 
@@ -16,7 +16,7 @@ fn has_numbered_level(line: &str) -> bool {
 }
 
 #[test]
-fn a_gate_names_its_rule() {
+fn a_gate_names_its_feature() {
     let mut findings = Vec::new();
     for path in files(&root().join("host"), ".rs") {
         let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
@@ -26,7 +26,7 @@ fn a_gate_names_its_rule() {
         let text = std::fs::read_to_string(&path).unwrap();
         for (number, line) in (1..).zip(text.lines().take_while(|line| !line.ends_with("mod tests {"))) {
             if has_numbered_level(line) {
-                findings.push(format!("{name}:{number}: ask for a rule, as in `state.has(Rule::Checks)`"));
+                findings.push(format!("{name}:{number}: ask for a feature, as in `state.has(Feature::Checks)`"));
             }
         }
     }

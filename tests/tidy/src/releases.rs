@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fmt, fs};
 
-use surface::{RULES, Sources, Surface};
+use surface::{FEATURES, Sources, Surface};
 
 use crate::root;
 
@@ -53,10 +53,10 @@ fn frozen_releases() -> BTreeMap<Version, Surface> {
     releases
 }
 
-/// The names of each level's rules, in their order.
+/// The names of each level's features, in their order.
 fn levels(surface: &Surface) -> BTreeMap<u32, Vec<&str>> {
     let mut levels = BTreeMap::<u32, Vec<&str>>::new();
-    for line in &surface[RULES] {
+    for line in &surface[FEATURES] {
         let (level, name) = line.split_once(' ').unwrap();
         levels.entry(level.parse().unwrap()).or_default().push(name);
     }
@@ -75,15 +75,15 @@ fn breaches(releases: &BTreeMap<Version, Surface>, today: &Surface) -> Vec<Strin
             found.extend(lost.map(|line| format!("{version}/{file}: `{line}` is gone; restore it")));
         }
         // Stored history replays, and the supers of two releases agree, only while a level keeps its meaning.
-        for (level, rules) in levels(frozen) {
-            if levels_today.get(&level) != Some(&rules) {
-                found.push(format!("{version}/{RULES}: level {level} has changed; a new rule needs a new level"));
+        for (level, features) in levels(frozen) {
+            if levels_today.get(&level) != Some(&features) {
+                found.push(format!("{version}/{FEATURES}: level {level} has changed; a new feature needs a new level"));
             }
             first_open_level = first_open_level.max(level + 1);
         }
     }
     for level in levels_today.keys().filter(|level| **level > first_open_level) {
-        found.push(format!("only one level can be open: move the rules of level {level} to {first_open_level}"));
+        found.push(format!("only one level can be open: move the features of level {level} to {first_open_level}"));
     }
     found
 }

@@ -4,7 +4,7 @@ use api::payload::RetirementPayload;
 use api::view::{Payouts, RetirementView, Status};
 use clap::Args;
 use kernel::base::plain;
-use kernel::{FeatureLevel, Rule};
+use kernel::{Feature, FeatureLevel};
 
 use crate::client::ApiClient;
 use crate::failure::Failure;
@@ -75,7 +75,7 @@ async fn keeps_points(api: &ApiClient) -> Option<bool> {
         return Some(false);
     }
     let group = api.read::<Status>("/v1/status").await.ok()?.group?;
-    Some(FeatureLevel(group.feature_level).has(Rule::PointsAwaitPayout))
+    Some(FeatureLevel(group.feature_level).has(Feature::PointsAwaitPayout))
 }
 
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.

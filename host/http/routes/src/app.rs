@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::{Rule, State};
+use kernel::{Feature, State};
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
 use rest::input::ReadLevel;
 use rest::{Answer, store_failed};
@@ -84,17 +84,17 @@ impl App {
         Ok(Freshness::LINEARIZABLE)
     }
 
-    /// Fails unless all supers know a rule. An older one could not apply the log entry.
-    pub(crate) async fn require(&self, rule: Rule) -> Result<(), Problem> {
-        if self.has(rule).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
+    /// Fails unless all supers know a feature. An older one could not apply the log entry.
+    pub(crate) async fn require(&self, feature: Feature) -> Result<(), Problem> {
+        if self.has(feature).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
     }
 
-    pub(crate) async fn has(&self, rule: Rule) -> Result<bool, Problem> {
-        let has_rule = move |state: &State| state.has(rule);
+    pub(crate) async fn has(&self, feature: Feature) -> Result<bool, Problem> {
+        let has_feature = move |state: &State| state.has(feature);
         // A feature level never falls, so an old state can confirm it.
-        Ok(rule == Rule::Original
-            || self.peek(has_rule).await?
-            || self.read(self.await_linearizable().await?, has_rule).await?.body)
+        Ok(feature == Feature::Original
+            || self.peek(has_feature).await?
+            || self.read(self.await_linearizable().await?, has_feature).await?.body)
     }
 
     /// Asks the state whether a request can be answered without the log. `None` means that it must be proposed.

@@ -5,7 +5,7 @@ use axum::extract::FromRequestParts;
 use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use kernel::{Digest, LogIndex, NodeId, Operate, Operation, Rule};
+use kernel::{Digest, Feature, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
 use rest::tag::{IfNoneMatch, Tag, TagList};
@@ -135,5 +135,5 @@ impl FromRequestParts<App> for ChangeAuthor {
 /// Checks that all supers support idempotency keys. Otherwise the request is rejected: without its key, a repetition would have a
 /// second effect.
 pub async fn require_key_support(app: &App) -> Result<(), Problem> {
-    if app.has(Rule::IdempotencyKeys).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
+    if app.has(Feature::IdempotencyKeys).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
 }

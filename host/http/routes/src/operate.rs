@@ -21,7 +21,7 @@ pub async fn propose_operation(
     reason: String,
     operation: Operation,
 ) -> Result<Reply, Problem> {
-    app.require(operation.rule()).await?;
+    app.require(operation.feature()).await?;
     if !by.members.is_empty() {
         require_members(app, by.key, by.members.clone()).await?;
     }

@@ -4,7 +4,7 @@
 //! A repeat finds another state, and would give another operation. So it is recognised by the request itself.
 
 use api::problem::{Code, Problem};
-use kernel::{Digest, Operation, Rejection, Reply, Rule, State};
+use kernel::{Digest, Feature, Operation, Rejection, Reply, State};
 use serde::Serialize;
 
 use crate::App;
@@ -27,7 +27,7 @@ impl PlannedChange {
         dry_run: bool,
         request: impl Serialize + Send + 'static,
     ) -> Result<Self, Problem> {
-        let is_whole = app.has(Rule::AtomicPlans).await?;
+        let is_whole = app.has(Feature::AtomicPlans).await?;
         // A key stands for one command. Parts need none, because a repeat plans only what is left.
         let mut by = ChangeAuthor { key: by.key.filter(|_| is_whole && !dry_run), ..by };
         if by.key.is_some() {

@@ -19,7 +19,7 @@ pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Res
     let (payload_type, now_ms) = (kind.payload_type, app.part.group.now_ms());
     let (_, command) =
         verify(app, &envelope, kind, |proof, cluster| proof.command(payload_type, cluster, now_ms, key)).await?;
-    app.require(command.rule()).await?;
+    app.require(command.feature()).await?;
     Ok(command)
 }
 

@@ -235,7 +235,7 @@ pub const OPEN_BATCHES: usize = 64;
 /// Most keys in all versions of the validator set together, which a directory must hold. No set is ever dropped, so no
 /// validator can be added beyond this. Replacing one of seven validators takes 15 keys.
 pub const VALIDATOR_KEYS: usize = 25_000;
-/// Latest versions of the validator set that were stored before [`Rule::KeptRecords`](crate::Rule::KeptRecords).
+/// Latest versions of the validator set that were stored before [`Feature::KeptRecords`](crate::Feature::KeptRecords).
 pub const VALIDATOR_SETS: usize = 256;
 /// Most ranges in a report of the records that a node has, and in the state's list of past records. A store without
 /// gaps needs one for each incarnation.

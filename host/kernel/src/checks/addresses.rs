@@ -6,7 +6,7 @@
 use super::report::CheckReport;
 use super::result::{CheckOutcome, HostReason};
 use super::service::ServiceData;
-use crate::{Ip, Rule, Seat};
+use crate::{Feature, Ip, Seat};
 
 /// Of the addresses that passed, IPv4 comes first, because every client reaches it, and then the published one.
 pub(super) fn preferred(passed: impl Iterator<Item = Ip>, known: Option<Ip>) -> Option<Ip> {
@@ -40,7 +40,7 @@ pub(super) fn resolved_ipv6(checks: &CheckReport, at: usize, known: Option<Ip>, 
 /// Whether a super's failed check met the wrong protocol or certificate at another address of a name than the published
 /// one. A pass at another super does not contradict that, because it may not reach this address.
 pub(super) fn is_wrong_at_other_address(checks: &CheckReport, seat: Seat, at: usize, data: &ServiceData) -> bool {
-    if !checks.level.has(Rule::WrongAtOtherAddress) || data.approved.is_none() {
+    if !checks.level.has(Feature::WrongAtOtherAddress) || data.approved.is_none() {
         return false;
     }
     let reason = checks.result_of(seat, at).and_then(|result| HostReason::from_code(result.verdict.reason));

@@ -20,7 +20,7 @@ use super::failure::{Failure, MAX_EXCUSE_MS};
 use super::report::{CheckColumns, CheckReport};
 use super::result::{CheckOutcome, CheckResult, HostReason};
 use crate::members::Member;
-use crate::{Rule, Seat, State};
+use crate::{Feature, Seat, State};
 
 /// A time is unusual if it exceeds the usual one by more than that divided by this.
 const UNUSUAL_DIVISOR: u64 = 4;
@@ -253,7 +253,7 @@ impl<'a> Evidence<'a> {
             let size_us = value_us.unsigned_abs();
             // A mirror that is far behind other stale ones has a cause of its own.
             resemblance.failing = count_beyond(alike, value_us, size_us / 2);
-            if !self.state.has(Rule::ValuesAgainstPeers) {
+            if !self.state.has(Feature::ValuesAgainstPeers) {
                 resemblance.changed = count_unusual(values, value_us, usual.map_or(0, |usual| usual.value_us));
             } else if failed.verdict.time_unit_us(self.reasons) == Some(AGE_UNIT_US) {
                 resemblance.changed = count_beyond(values, value_us, size_us / 100 * OLD_PERCENT);
@@ -328,7 +328,7 @@ impl<'a> Evidence<'a> {
         let mut values = Vec::new();
         let mut durations = Vec::new();
         for result in columns.results().filter(|result| result.verdict.outcome == CheckOutcome::Passed) {
-            if !self.state.has(Rule::ValuesAgainstPeers) {
+            if !self.state.has(Feature::ValuesAgainstPeers) {
                 values.extend(self.value_us(result));
             }
             durations.push(result.duration_us.into());

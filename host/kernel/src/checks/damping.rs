@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{Meta, RoundId, Rule, Settings};
+use crate::{Feature, Meta, RoundId, Settings};
 
 /// The [period](Settings::period_rounds) without a failure after which a member's earlier ones are forgotten.
 /// No wait has more rounds.
@@ -34,7 +34,7 @@ impl Damping {
         if before.is_failing {
             return Some(Self { recoveries: before.recoveries.saturating_add(1), recovered: round, ..Self::default() });
         }
-        let steady_rounds = if meta.level.has(Rule::FittedPeriods) {
+        let steady_rounds = if meta.level.has(Feature::FittedPeriods) {
             meta.settings.period_rounds(STEADY_ROUNDS)
         } else {
             STEADY_ROUNDS

@@ -8,7 +8,7 @@ use super::result::{CheckOutcome, CheckResult};
 use super::service::ServiceData;
 use crate::members::{Member, Profile};
 use crate::round::{Presence, Report};
-use crate::{Ip, Meta, RoundId, Rule, Seat};
+use crate::{Feature, Ip, Meta, RoundId, Seat};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
@@ -64,7 +64,7 @@ impl Finding {
             // The pass may be too early for a new endpoint, or at an address that the supers did not report. A failure
             // beside it counts only at the published address, because another super may use another address family.
             // In a suspect round, a cut can hit the member's ping and one of its checks.
-            let may_be_cut_off = checks.level.has(Rule::CutOffKeepsPlace) && report.presence(at) == Presence::Down;
+            let may_be_cut_off = checks.level.has(Feature::CutOffKeepsPlace) && report.presence(at) == Presence::Down;
             let mut failures =
                 checks.failures(at).filter(|(_, result)| !(may_be_cut_off && result.verdict.is_silence()));
             let has_failed =

@@ -25,7 +25,7 @@ use super::result::CheckOutcome;
 use super::service::{Endpoint, Host};
 use super::spot::SpotCheck;
 use crate::members::{Absence, Member, QueueState};
-use crate::{Effects, Ip, NodeId, RoundId, RoundRecord, Rule, State};
+use crate::{Effects, Feature, Ip, NodeId, RoundId, RoundRecord, State};
 
 /// Unless the pool is old, each of its endpoints has passed in one of this many last rounds.
 pub const PASS_ROUNDS: u64 = 4;
@@ -159,7 +159,7 @@ impl State {
             // When an endpoint passes to another member, both can have a passed check for a round.
             let Some(endpoint) = member.profile.endpoint() else { continue };
             let path = member.profile.approved_endpoint().map(|approved| approved.service.path.as_str());
-            let path = path.filter(|_| self.has(Rule::SharedAddresses)).unwrap_or_default();
+            let path = path.filter(|_| self.has(Feature::SharedAddresses)).unwrap_or_default();
             if addresses.insert((endpoint.host.clone(), endpoint.service.port, path)) {
                 let is_old = self.is_old_in_pool(member);
                 let address = match endpoint.host {
@@ -177,7 +177,7 @@ impl State {
         let has_place = match self.spot_check(member).map(SpotCheck::outcome) {
             Some(CheckOutcome::Passed) => true,
             Some(CheckOutcome::Failed) => false,
-            _ if !self.has(Rule::PoolPlaces) => member.has_trusted_pass(),
+            _ if !self.has(Feature::PoolPlaces) => member.has_trusted_pass(),
             Some(CheckOutcome::Unknown) | None => member.keeps_place() && member.profile.place().is_some(),
         };
         has_place && self.check_mode() != CheckMode::Off && self.may_serve(member)
@@ -189,7 +189,7 @@ impl State {
             return false;
         }
         let are_all_old = self.meta.pool_renewal.is_some_and(|renewal| {
-            renewal.is_interrupted || renewal.missed.is_some() && !self.has(Rule::OldPoolPlaces)
+            renewal.is_interrupted || renewal.missed.is_some() && !self.has(Feature::OldPoolPlaces)
         });
         are_all_old || member.profile.place().is_some_and(|place| place.is_old)
     }
@@ -317,7 +317,7 @@ impl State {
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
     pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
         self.forget_spot_checks(fx);
-        let marks_old_places = self.has(Rule::OldPoolPlaces);
+        let marks_old_places = self.has(Feature::OldPoolPlaces);
         for (node, member) in self.members.iter_mut() {
             if member.profile.place().is_none() || member.keeps_place() {
                 continue;

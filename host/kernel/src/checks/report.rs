@@ -19,7 +19,7 @@ use crate::base::limits::REPORT_ADDRESSES;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::merge::bit;
 use crate::round::{Bits, Indexed, PartialReport, rtt_code, rtt_us};
-use crate::{Digest, FeatureLevel, Ip, NodeId, RoundId, Rule, Seat, State, legacy};
+use crate::{Digest, Feature, FeatureLevel, Ip, NodeId, RoundId, Seat, State, legacy};
 
 /// The code in [`CheckColumns`] for a member that the super did not check, because it had no stream there.
 const UNCHECKED: u8 = 3;
@@ -170,7 +170,7 @@ pub struct CheckReport {
     /// Members whose failure has an excuse of its own. None unless checks are enforced.
     #[n(6)]
     pub excused: Bits,
-    /// The feature level of the merge since [`Rule::FailureOutweighsUnknown`], and 0 before that.
+    /// The feature level of the merge since [`Feature::FailureOutweighsUnknown`], and 0 before that.
     #[n(7)]
     pub level: FeatureLevel,
     /// Members whose failure the supers' links may have caused; `None` if there is none, and below feature level 8.
@@ -225,7 +225,7 @@ impl CheckReport {
             confirmed: Bits::zeros(len),
             fault: None,
             excused: Bits::zeros(len),
-            level: if state.has(Rule::FailureOutweighsUnknown) { state.meta.level } else { FeatureLevel::default() },
+            level: if state.has(Feature::FailureOutweighsUnknown) { state.meta.level } else { FeatureLevel::default() },
             doubted: None,
         };
         for partial in partials {
@@ -239,10 +239,10 @@ impl CheckReport {
                     }
                 }
             }
-            if !is_current || !state.has(Rule::TriedAddresses) {
+            if !is_current || !state.has(Feature::TriedAddresses) {
                 columns.addresses = None;
             }
-            if !is_current || !state.has(Rule::Ipv6Results) {
+            if !is_current || !state.has(Feature::Ipv6Results) {
                 columns.ipv6 = None;
             }
             let is_published =
@@ -261,7 +261,7 @@ impl CheckReport {
         if report.fault.is_some() && !report.is_mostly_faults() {
             report.fault = None;
         }
-        if state.has(Rule::LinkDoubts) {
+        if state.has(Feature::LinkDoubts) {
             report.merge_doubts(state, partials, &to_base);
         }
         Some(report)
@@ -352,7 +352,7 @@ impl CheckReport {
     /// The merged outcome for the member at a position.
     pub fn outcome(&self, at: usize) -> CheckOutcome {
         let outcomes = self.by_seat(at).map(|(_, result)| result.verdict.outcome);
-        if !self.level.has(Rule::FailureOutweighsUnknown) {
+        if !self.level.has(Feature::FailureOutweighsUnknown) {
             return legacy::results::merge_outcomes(outcomes);
         }
         CheckOutcome::merge(outcomes)

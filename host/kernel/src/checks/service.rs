@@ -8,7 +8,7 @@ use core::net::{IpAddr, SocketAddr};
 use minicbor::{Decode, Encode};
 
 use super::exchange::{Transport, is_unreserved};
-use crate::{FeatureLevel, Ip, Rule};
+use crate::{Feature, FeatureLevel, Ip};
 
 mod stored;
 
@@ -100,8 +100,8 @@ impl Service {
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
     /// do so until they are upgraded. A follower can offer TLS, but cannot escape a check that demands it.
     pub(crate) fn as_declared_at(&self, level: FeatureLevel) -> Option<Self> {
-        let scheme = self.scheme.filter(|scheme| *scheme == Transport::Https && level.has(Rule::EndpointSchemes));
-        level.has(Rule::Checks).then(|| Self { scheme, ..self.clone() })
+        let scheme = self.scheme.filter(|scheme| *scheme == Transport::Https && level.has(Feature::EndpointSchemes));
+        level.has(Feature::Checks).then(|| Self { scheme, ..self.clone() })
     }
 
     /// Checks a service that another node sent. Its texts are then safe in requests and in the configs of load balancers.
@@ -232,7 +232,7 @@ impl Endpoint {
 
     /// The endpoint as all supers of a feature level store it.
     pub fn at_level(mut self, level: FeatureLevel) -> Self {
-        if !level.has(Rule::EndpointSpelling) {
+        if !level.has(Feature::EndpointSpelling) {
             self.service.spelling = None;
         }
         self

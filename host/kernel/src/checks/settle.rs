@@ -15,7 +15,7 @@ use crate::policies::decide::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
-use crate::{ClusterEvent, Effects, Mode, RoundRecord, Rule, SlotRecord, State};
+use crate::{ClusterEvent, Effects, Feature, Mode, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the seats and the queue change.
@@ -36,7 +36,7 @@ impl State {
             fuel: 0,
         });
         self.store_answers(report, fx);
-        if self.has(Rule::OwnFailures) {
+        if self.has(Feature::OwnFailures) {
             self.store_checks(report, checks, record, fx);
         } else {
             self.store_legacy_checks(checks, record, fx);
@@ -145,7 +145,7 @@ impl State {
     pub(crate) fn forget_checks(&mut self, fx: &mut Effects) {
         self.meta.pool_renewal = None;
         self.forget_passes(u8::MAX, fx);
-        if !self.has(Rule::OwnFailures) {
+        if !self.has(Feature::OwnFailures) {
             return self.forget_legacy_checks(fx);
         }
         for (node, member) in self.members.iter_mut() {

@@ -21,7 +21,7 @@ use super::service::{Endpoint, Host};
 use crate::members::Member;
 use crate::policies::decide::Slot;
 use crate::round::facts::{Condition, Observation, RoundFacts};
-use crate::{Digest, Effects, Ip, NodeId, Rejection, Reply, RoundId, Rule, Seat, Standing, State};
+use crate::{Digest, Effects, Feature, Ip, NodeId, Rejection, Reply, RoundId, Seat, Standing, State};
 
 /// Most results in one command.
 pub const SPOT_BATCH: usize = 256;
@@ -185,7 +185,7 @@ impl State {
 
     /// The members that the leader checks without a request, in order of key.
     pub fn due_spot_checks(&self) -> impl Iterator<Item = NodeId> {
-        let is_on = self.has(Rule::SpotChecks) && self.running_check().is_some();
+        let is_on = self.has(Feature::SpotChecks) && self.running_check().is_some();
         let members = self.members.iter().take_while(move |_| is_on);
         members.filter(|(_, member)| self.needs_spot_check(member)).map(|(node, _)| *node)
     }
@@ -206,7 +206,7 @@ impl State {
 
     /// Stores the results that count, and returns their number.
     pub(crate) fn store_spot_checks(&mut self, checks: &SpotChecks, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Rule::SpotChecks)?;
+        self.require(Feature::SpotChecks)?;
         let are_sorted = checks.results.is_sorted_by(|one, next| one.node < next.node);
         if checks.results.len() > SPOT_BATCH || !are_sorted {
             return Err(Rejection::Malformed { what: "the results of the spot checks".into() });

@@ -16,7 +16,7 @@ use super::walk::Controls;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::members::{Absence, Member};
 use crate::round::Indexed;
-use crate::{FeatureLevel, Ip, NodeId, Rule, State};
+use crate::{Feature, FeatureLevel, Ip, NodeId, State};
 
 /// The endpoint of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Targets {
                 && let Some(endpoint) = member.profile.endpoint()
             {
                 claims.push((rank(member), position));
-                let publishes_address = matches!(endpoint.host, Host::Name(_)) && state.has(Rule::ResolvedAddresses);
+                let publishes_address = matches!(endpoint.host, Host::Name(_)) && state.has(Feature::ResolvedAddresses);
                 services.push(Some(KnownService {
                     resolved: member.profile.service.as_ref().map(|data| data.resolved).filter(|_| publishes_address),
                     resolved_ipv6: member.profile.service.as_ref().and_then(|data| data.resolved_ipv6),
@@ -81,8 +81,8 @@ impl Targets {
                 holders.entry((endpoint.host.clone(), endpoint.service.port)).or_insert(position);
             }
         }
-        let tried = if state.has(Rule::TriedAddresses) { Some(alloc::vec![None; queue.len()]) } else { None };
-        let ipv6 = if state.has(Rule::Ipv6Results) { Some(Ipv6Results::new(queue.len())) } else { None };
+        let tried = if state.has(Feature::TriedAddresses) { Some(alloc::vec![None; queue.len()]) } else { None };
+        let ipv6 = if state.has(Feature::Ipv6Results) { Some(Ipv6Results::new(queue.len())) } else { None };
         Self { services, holders, tried, ipv6, controls: Controls::of(state, queue) }
     }
 

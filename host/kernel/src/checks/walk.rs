@@ -39,7 +39,7 @@ use crate::base::random::mix;
 use crate::policies::decide::{Fault, Slot};
 use crate::round::link::{AttemptId, Doubts};
 use crate::round::{OpenRound, draw};
-use crate::{Digest, FeatureLevel, NodeId, RoundId, Rule, State, legacy};
+use crate::{Digest, Feature, FeatureLevel, NodeId, RoundId, State, legacy};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
@@ -99,7 +99,7 @@ impl State {
     /// The offsets from the cluster's time by which a failed reply may pass, ms. Empty unless that time is in doubt.
     pub fn check_offsets_ms(&self) -> Vec<i64> {
         let offsets_ms = self.meta.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0);
-        if self.has(Rule::CheckClockOffsets) { offsets_ms.collect() } else { Vec::new() }
+        if self.has(Feature::CheckClockOffsets) { offsets_ms.collect() } else { Vec::new() }
     }
 }
 
@@ -411,7 +411,7 @@ impl CheckWalk {
             |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());
         let (unconfirmed, doubts) = self.targets.controls.doubted(has_failed);
         self.checks.unconfirmed = unconfirmed;
-        if !self.plan.level.has(Rule::Blame) {
+        if !self.plan.level.has(Feature::Blame) {
             self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
         }
         (self.checks, doubts)

@@ -23,7 +23,7 @@ use crate::checks::report::{CheckColumns, CheckReport};
 use crate::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::members::Member;
 use crate::round::{Presence, Report, fact};
-use crate::{Effects, NodeId, RoundId, Rule, Seat, State};
+use crate::{Effects, Feature, NodeId, RoundId, Seat, State};
 
 /// Another service shows the same cause if its time is at least the failed one divided by this.
 const SIMILAR_DIVISOR: i64 = 4;
@@ -255,7 +255,7 @@ fn count_similar(times: &[i64], failed: i64) -> usize {
 impl Report {
     /// Excuses the failures of a trusted round that may have a common cause. Returns whether there are any.
     pub(super) fn excuse_common_failures(&mut self, state: &State) -> bool {
-        let applies = state.has(Rule::CommonCauses) && !self.guard_result.is_suspect();
+        let applies = state.has(Feature::CommonCauses) && !self.guard_result.is_suspect();
         let Some(checks) = self.checks.as_deref_mut().filter(|_| applies) else { return false };
         let evidence = Evidence::gather(state, checks);
         let mut excused = Vec::new();
@@ -274,7 +274,7 @@ impl Report {
 impl State {
     /// Stores the failures of a round, also of a suspect one. Call this before the round counts as settled.
     pub(super) fn store_failures(&mut self, checks: &CheckReport, fx: &mut Effects) {
-        if !self.has(Rule::CommonCauses) {
+        if !self.has(Feature::CommonCauses) {
             return;
         }
         let evidence = Evidence::gather(self, checks);

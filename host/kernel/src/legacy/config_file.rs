@@ -8,7 +8,7 @@ use crate::base::limits::SETTING_CHANGES;
 use crate::operator::config_file::{FileEntry, FileKey, FileValue};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
-use crate::{Effects, NodeId, Rejection, Reply, Rule, Seat, SettingChange, Settings, State};
+use crate::{Effects, Feature, NodeId, Rejection, Reply, Seat, SettingChange, Settings, State};
 
 impl State {
     /// What the stored file says about a key. It has only the digest of a policy, so it counts as equal to `now` unless
@@ -49,7 +49,8 @@ impl State {
     /// a group of one super, and only if the stored file settings are from the same super. Otherwise the file's
     /// settings are only stored, so that later changes of the file apply.
     pub(crate) fn follows_file(&self) -> bool {
-        !self.has(Rule::ConfigFileOwner) || self.meta.file_owner.is_some() && self.meta.file_owner == self.only_super()
+        !self.has(Feature::ConfigFileOwner)
+            || self.meta.file_owner.is_some() && self.meta.file_owner == self.only_super()
     }
 
     /// Settings that changed in a config file since it was last read. A setting that was removed returns to its

@@ -6,7 +6,7 @@ use super::presence::EXCUSED_ROUNDS;
 use crate::checks::report::{CheckColumns, CheckReport};
 use crate::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::checks::service::ServiceData;
-use crate::{Effects, FeatureLevel, RoundRecord, Rule, State};
+use crate::{Effects, Feature, FeatureLevel, RoundRecord, State};
 
 /// One super without a result outweighed the failures at all others.
 pub(crate) fn merge_outcomes(outcomes: impl Iterator<Item = CheckOutcome>) -> CheckOutcome {
@@ -29,13 +29,14 @@ impl Verdict {
     /// component's, and merge differently.
     pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
         use HostReason::*;
-        if self.reason == NoAddress.code() && !level.has(Rule::NoAddressReason) {
+        if self.reason == NoAddress.code() && !level.has(Feature::NoAddressReason) {
             return Unresolved.into();
         }
-        if self.reason == NoSecret.code() && !level.has(Rule::CheckSecrets) {
+        if self.reason == NoSecret.code() && !level.has(Feature::CheckSecrets) {
             return NotPrepared.into();
         }
-        let Some(reason) = HostReason::from_code(self.reason).filter(|_| !level.has(Rule::DetailedCheckReasons)) else {
+        let Some(reason) = HostReason::from_code(self.reason).filter(|_| !level.has(Feature::DetailedCheckReasons))
+        else {
             return self;
         };
         let earlier: [(&[HostReason], HostReason); 4] = [
@@ -74,7 +75,7 @@ impl State {
         if !record.guard_result.is_suspect() {
             self.store_results(checks, fx);
         }
-        if self.has(Rule::PoolPlaces) {
+        if self.has(Feature::PoolPlaces) {
             self.renew_legacy_pool(checks, record, fx);
         }
     }

@@ -3,15 +3,15 @@
 use crate::checks::damping::Damping;
 use crate::checks::failure::{Failure, PATIENCE_ROUNDS};
 use crate::checks::pool::{PoolPlace, Renewal};
-use crate::{Effects, FeatureLevel, Rule, State};
+use crate::{Effects, Feature, FeatureLevel, State};
 
 impl State {
     /// Call this when the feature level has risen from `from`.
     pub(crate) fn upgrade_checks(&mut self, from: FeatureLevel, fx: &mut Effects) {
-        if !from.has(Rule::PoolPlaces) && self.has(Rule::PoolPlaces) {
+        if !from.has(Feature::PoolPlaces) && self.has(Feature::PoolPlaces) {
             self.start_places(fx);
         }
-        if !from.has(Rule::OwnFailures) && self.has(Rule::OwnFailures) {
+        if !from.has(Feature::OwnFailures) && self.has(Feature::OwnFailures) {
             self.upgrade_services(fx);
         }
     }

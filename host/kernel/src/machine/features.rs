@@ -6,10 +6,10 @@
 //! [`Command::RaiseLevel`](crate::Command::RaiseLevel) once all supers support it. A level never
 //! falls.
 //!
-//! The code never names a level. It asks [`State::has`] or [`FeatureLevel::has`] for a [`Rule`], and the table in
-//! `features/rules.rs` gives each rule its level.
+//! The code never names a level. It asks [`State::has`] or [`FeatureLevel::has`] for a [`Feature`], and the table in
+//! `features/table.rs` gives each feature its level.
 
-mod rules;
+mod table;
 
 use alloc::string::ToString;
 use core::fmt;
@@ -17,7 +17,7 @@ use core::fmt;
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-pub use self::rules::Rule;
+pub use self::table::Feature;
 use crate::policies::decide::Slot;
 use crate::{ChangeLogEntry, ChangeSubject, Effects, Rejection, Reply, State};
 
@@ -27,11 +27,11 @@ pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Rule::NEWEST.level();
+    pub const NEWEST: Self = Feature::NEWEST.level();
 
-    /// Whether a rule applies at this level.
-    pub const fn has(self, rule: Rule) -> bool {
-        self.0 >= rule.level().0
+    /// Whether a feature applies at this level.
+    pub const fn has(self, feature: Feature) -> bool {
+        self.0 >= feature.level().0
     }
 }
 
@@ -67,28 +67,28 @@ impl<'b, C> Decode<'b, C> for FeatureLevel {
 }
 
 impl Slot {
-    /// The rule that introduced the slot. Without it, no command may name the slot: a super of an earlier
+    /// The feature that introduced the slot. Without it, no command may name the slot: a super of an earlier
     /// release could not decode that command.
-    pub const fn rule(self) -> Rule {
+    pub const fn feature(self) -> Feature {
         match self {
-            Self::Reward | Self::Ban | Self::Signing => Rule::Original,
-            Self::Check => Rule::Checks,
+            Self::Reward | Self::Ban | Self::Signing => Feature::Original,
+            Self::Check => Feature::Checks,
         }
     }
 }
 
 impl State {
-    /// Whether the cluster has reached the level of a rule.
-    pub fn has(&self, rule: Rule) -> bool {
-        self.meta.level.has(rule)
+    /// Whether the cluster has reached the level of a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.meta.level.has(feature)
     }
 
-    /// Refuses a request that needs a rule which does not apply yet.
-    pub(crate) fn require(&self, rule: Rule) -> Result<(), Rejection> {
-        if self.has(rule) {
+    /// Refuses a request that needs a feature which does not apply yet.
+    pub(crate) fn require(&self, feature: Feature) -> Result<(), Rejection> {
+        if self.has(feature) {
             return Ok(());
         }
-        Err(Rejection::Malformed { what: alloc::format!("the request: it needs feature level {}", rule.level()) })
+        Err(Rejection::Malformed { what: alloc::format!("the request: it needs feature level {}", feature.level()) })
     }
 
     /// Raises the feature level. Does nothing if the cluster has reached it already.
@@ -101,8 +101,8 @@ impl State {
         let now_ms = self.advance_time(now_ms);
         if level > self.meta.level {
             let from = core::mem::replace(&mut self.meta.level, level);
-            if !from.has(Rule::ConfigFileOwner) {
-                // Before that rule, the config file of a group's only super always applied.
+            if !from.has(Feature::ConfigFileOwner) {
+                // Before that feature, the config file of a group's only super always applied.
                 self.meta.file_owner = self.only_super();
             }
             self.restart_high_sequences(from, fx);

@@ -22,8 +22,8 @@ use crate::records::usage::UsageTable;
 use crate::records::validators::Validators;
 use crate::round::SeatRow;
 use crate::{
-    ClusterEvent, Command, CreateCluster, Digest, Ip, LogIndex, MemberNumber, NodeId, Outcome, Rejection, Reply,
-    RoundId, Rule, Seat, StartTerm, is_name,
+    ClusterEvent, Command, CreateCluster, Digest, Feature, Ip, LogIndex, MemberNumber, NodeId, Outcome, Rejection,
+    Reply, RoundId, Seat, StartTerm, is_name,
 };
 
 mod effects;
@@ -77,7 +77,7 @@ pub struct State {
     pub contents: BTreeMap<u64, Arc<BatchContents>>,
     /// Indexes that are derived from the batches.
     pub record_index: RecordIndex,
-    /// The records of each author in a day; empty before [`Rule::AuthorFacts`].
+    /// The records of each author in a day; empty before [`Feature::AuthorFacts`].
     pub usage: UsageTable,
     pub owner_index: OwnerIndex,
     /// The latest requests with an idempotency key, by log index.
@@ -128,7 +128,7 @@ impl State {
     }
 
     fn dispatch(&mut self, command: &Command, fx: &mut Effects) -> Result<Reply, Rejection> {
-        fx.author = command.author().filter(|_| self.has(Rule::NamedOperators)).cloned();
+        fx.author = command.author().filter(|_| self.has(Feature::NamedOperators)).cloned();
         let is_created = self.is_created();
         match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),

@@ -8,7 +8,7 @@ use core::fmt::Display;
 
 use crate::base::limits::REASON_CHARS;
 use crate::base::plain;
-use crate::{FeatureLevel, Operate, Operation, Rejection, Rule, State};
+use crate::{Feature, FeatureLevel, Operate, Operation, Rejection, State};
 
 impl State {
     /// Checks the texts of a decision, before it has any effect.
@@ -27,7 +27,7 @@ impl State {
 
     /// Checks the reason of an operator. Previews call this too.
     pub fn check_reason(&self, reason: &str) -> Result<(), Rejection> {
-        if !self.has(Rule::PlainTexts) && reason.len() > REASON_CHARS {
+        if !self.has(Feature::PlainTexts) && reason.len() > REASON_CHARS {
             return Err(Rejection::Malformed { what: format!("the reason: use at most {REASON_CHARS} bytes") });
         }
         check_typed("the reason", reason, REASON_CHARS, self.meta.level)
@@ -37,7 +37,7 @@ impl State {
 /// Checks the reason of a retirement, of an objection or of its answer.
 pub(crate) fn check_public_reason(reason: &str, max_chars: usize, level: FeatureLevel) -> Result<(), Rejection> {
     let changes_layout = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let what = if level.has(Rule::PlainTexts) {
+    let what = if level.has(Feature::PlainTexts) {
         return check_typed("the reason", reason, max_chars, level);
     } else if reason.len() > max_chars {
         format!("the reason has {} bytes: use at most {max_chars}", reason.len())
@@ -51,7 +51,7 @@ pub(crate) fn check_public_reason(reason: &str, max_chars: usize, level: Feature
 
 fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureLevel) -> Result<(), Rejection> {
     match plain::check_chars(text, max_chars) {
-        Err(error) if level.has(Rule::PlainTexts) => Err(Rejection::Malformed { what: format!("{name}: {error}") }),
+        Err(error) if level.has(Feature::PlainTexts) => Err(Rejection::Malformed { what: format!("{name}: {error}") }),
         Err(_) | Ok(()) => Ok(()),
     }
 }

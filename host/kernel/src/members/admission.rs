@@ -19,7 +19,9 @@ use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Wallet;
 use crate::supers::permits::{Permit, TrustedRole};
-use crate::{ChangeSubject, Digest, Effects, Join, NodeId, Points, Rejection, Reply, RowWrite, Rule, Settings, State};
+use crate::{
+    ChangeSubject, Digest, Effects, Feature, Join, NodeId, Points, Rejection, Reply, RowWrite, Settings, State,
+};
 
 /// The names of the values of `cluster.admission`, in the order of their numbers.
 pub const ADMISSION_NAMES: [&str; 2] = ["open", "invited"];
@@ -202,7 +204,7 @@ impl State {
         if self.members.contains_key(key) {
             return Ok(None);
         }
-        let invited = invitation.filter(|_| self.has(Rule::Admission));
+        let invited = invitation.filter(|_| self.has(Feature::Admission));
         match (invited.map(|digest| self.check_invitation(digest, now_ms)), self.key_status(key)) {
             // The node has chosen its invitation, so an admission of its key cannot give it another owner.
             (Some(Ok(terms)), _) | (_, Some(KeyStatus::Admitted(terms))) => Ok(Some(terms)),
@@ -246,7 +248,7 @@ impl State {
     /// Stores the owner of a member that is about to be removed. A key that has neither earned nor signed anything has no pay
     /// to protect, and keys cost nothing, so it leaves no trace.
     pub(crate) fn remember_owner(&mut self, node: NodeId, fx: &mut Effects) {
-        let Some(member) = self.members.get(&node).filter(|_| self.has(Rule::RemovedKeyKeepsOwner)) else { return };
+        let Some(member) = self.members.get(&node).filter(|_| self.has(Feature::RemovedKeyKeepsOwner)) else { return };
         let data = member.profile.owner();
         if data.is_none() && member.hot.claimed == Points::ZERO {
             return;
@@ -347,7 +349,7 @@ impl State {
         }
         let is_member = self.members.contains_key(&node);
         // A retired member cannot join again, but its expulsion also withholds its points from payouts.
-        if self.is_retired(&node) && !(is_member && is_expelled && self.has(Rule::ReadmissionForPayout)) {
+        if self.is_retired(&node) && !(is_member && is_expelled && self.has(Feature::ReadmissionForPayout)) {
             return Err(Rejection::Retired);
         }
         if is_member && *terms != Terms::default() {

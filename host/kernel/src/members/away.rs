@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::members::{Absence, Member, QueueState};
-use crate::{Effects, NodeId, RoundRecord, Rule, Standing, State};
+use crate::{Effects, Feature, NodeId, RoundRecord, Standing, State};
 
 /// A member's stopwatch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -52,7 +52,7 @@ impl State {
 
     /// Counts a round, before its settlement changes the queue.
     pub(crate) fn count_time_away(&mut self, record: &RoundRecord, fx: &mut Effects) {
-        if self.members.len() == self.queue.len() || !self.has(Rule::TimeAway) {
+        if self.members.len() == self.queue.len() || !self.has(Feature::TimeAway) {
             return;
         }
         let clock_ms = self.meta.away_clock_ms.unwrap_or(0);

@@ -11,7 +11,7 @@ use crate::members::{Member, QueueState};
 use crate::round::Report;
 use crate::round::blame::{Excuse, ExcuseKind, is_leaving};
 use crate::round::facts::{Condition, ConditionCounts, Observation, RoundFacts};
-use crate::{Effects, MemberNumber, NodeId, RoundId, RoundRecord, Rule, State, legacy};
+use crate::{Effects, Feature, MemberNumber, NodeId, RoundId, RoundRecord, State, legacy};
 
 /// The health of the network counts the members that have served within this time, ms.
 pub const LATELY_MS: u64 = 24 * 3_600_000;
@@ -127,11 +127,11 @@ impl State {
 
     /// Stores the facts of a round, and the outages that follow from them. Call this before the settlement changes any member.
     pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
-        if !self.has(Rule::RoundFacts) {
+        if !self.has(Feature::RoundFacts) {
             return;
         }
         let mut recorded = RecordedFacts::default();
-        let records_outages = self.has(Rule::Outages);
+        let records_outages = self.has(Feature::Outages);
         let mut outages = Vec::new();
         let mut all = ConditionCounts::default();
         let mut inactive = ConditionCounts::default();

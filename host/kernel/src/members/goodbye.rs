@@ -8,7 +8,7 @@ use crate::base::limits::{GOODBYE_WAIT_MS, GOODBYE_WINDOW_MS, GOODBYES};
 use crate::members::{Absence, Hot, Profile, QueueState};
 use crate::round::Report;
 use crate::round::merge::bit;
-use crate::{Effects, Leave, Meta, NodeId, Rejection, Reply, Rule, State};
+use crate::{Effects, Feature, Leave, Meta, NodeId, Rejection, Reply, State};
 
 /// The cluster's answer to a goodbye.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl SuperOutage {
             reopened |= if has_reopened { bit(seat.seat) } else { 0 };
             is_new |= !is_steady && (seat.reported || row.reported);
         }
-        (meta.level.has(Rule::LeaveAfterOutage) && is_new && steady * 2 <= seats).then_some(Self { reopened })
+        (meta.level.has(Feature::LeaveAfterOutage) && is_new && steady * 2 <= seats).then_some(Self { reopened })
     }
 }
 

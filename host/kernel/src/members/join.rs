@@ -17,8 +17,8 @@ use crate::members::reception::full_retry_ms;
 use crate::members::{Absence, Hello, HelloRejection, Member, Profile, QueueState, is_printable, network};
 use crate::settlement::ban::Ban;
 use crate::{
-    Effects, FeatureLevel, Ip, Join, MemberNumber, Meta, NetworkGroup, NodeId, ProtocolVersion, Rejection, Reply,
-    ReportOutdated, RoundId, Rule, State, is_name,
+    Effects, Feature, FeatureLevel, Ip, Join, MemberNumber, Meta, NetworkGroup, NodeId, ProtocolVersion, Rejection,
+    Reply, ReportOutdated, RoundId, State, is_name,
 };
 
 impl State {
@@ -213,7 +213,7 @@ impl State {
     /// The first and the last address of a /48, if the limits of a network group apply to it too. One customer often has a
     /// whole /48, with 65,536 groups. A closed network needs no such limit.
     fn limited_site(&self, ip: &Ip, is_closed: bool) -> Option<[Ip; 2]> {
-        let applies = self.has(Rule::SiteLimit) && !is_closed && !is_loopback(ip);
+        let applies = self.has(Feature::SiteLimit) && !is_closed && !is_loopback(ip);
         let (Ip::V6(bytes), true) = (ip, applies) else { return None };
         let (address, host_bits) = (u128::from_be_bytes(*bytes), u128::MAX >> 48);
         Some([address & !host_bits, address | host_bits].map(|bound| Ip::V6(bound.to_be_bytes())))
@@ -272,7 +272,7 @@ impl State {
             // This join cancels a goodbye or an outdated version that has not taken effect yet.
             QueueState::Leaving | QueueState::Outdated => {
                 member.hot.queue_state = QueueState::Queued;
-                member.profile.returned_at = level.has(Rule::GoodbyeOutlastsReturn).then_some(settled);
+                member.profile.returned_at = level.has(Feature::GoodbyeOutlastsReturn).then_some(settled);
             }
             QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
         }
@@ -319,7 +319,7 @@ impl State {
             without_service_since: None,
             list_entry: None,
             labels: None,
-            outages: self.has(Rule::Outages).then(|| Outages::of_new_member(now_ms).into()),
+            outages: self.has(Feature::Outages).then(|| Outages::of_new_member(now_ms).into()),
             restriction_changed_ms: None,
         };
         self.members.insert(join.node, Member::new(profile));

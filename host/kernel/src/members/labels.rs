@@ -19,7 +19,7 @@ use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
 use crate::policies::columns::{Extra, LabelColumn, NO_NUMBER};
-use crate::{ChangeSubject, Effects, FeatureLevel, NodeId, Rejection, Reply, Rule, State};
+use crate::{ChangeSubject, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, State};
 
 /// Most labels that a member gets from its list, and most that operators give it.
 pub const LABELS: usize = 8;
@@ -134,7 +134,7 @@ impl Labels {
 
     /// Tests that all supers of a cluster at this level accept these labels.
     pub(super) fn check_level(&self, level: FeatureLevel) -> Result<(), LabelError> {
-        if !level.has(Rule::ZeroWeight) && self.has_zero_weight() { Err(LabelError::ZeroWeight) } else { Ok(()) }
+        if !level.has(Feature::ZeroWeight) && self.has_zero_weight() { Err(LabelError::ZeroWeight) } else { Ok(()) }
     }
 
     /// These labels with some of them replaced, in a cluster at this level. An empty value removes a label.

@@ -18,7 +18,7 @@ use crate::members::{Member, QueueState};
 use crate::points::address::PayoutAddress;
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 use crate::signed::Proof;
-use crate::{ClusterEvent, Digest, Effects, NodeId, Points, Rejection, Reply, RoundId, Rule, State};
+use crate::{ClusterEvent, Digest, Effects, Feature, NodeId, Points, Rejection, Reply, RoundId, State};
 
 pub mod key;
 pub mod maintenance;
@@ -140,15 +140,15 @@ impl OwnerAction {
         }
     }
 
-    /// The rule that introduced it.
-    pub const fn rule(&self) -> Rule {
+    /// The feature that introduced it.
+    pub const fn feature(&self) -> Feature {
         match self {
             Self::DeclareMaintenance { .. }
             | Self::EndMaintenance { .. }
             | Self::Retire { .. }
-            | Self::Object { .. } => Rule::OwnerRequests,
-            Self::SetOwner { .. } | Self::ReplaceKey { .. } => Rule::OwnerKeys,
-            Self::SetPayoutAddress { .. } => Rule::Payouts,
+            | Self::Object { .. } => Feature::OwnerRequests,
+            Self::SetOwner { .. } | Self::ReplaceKey { .. } => Feature::OwnerKeys,
+            Self::SetPayoutAddress { .. } => Feature::Payouts,
         }
     }
 
@@ -317,8 +317,8 @@ impl State {
     /// request, so that requests without effect stay out of the log.
     pub fn check_owner_request(&self, request: &OwnerRequest) -> Result<Option<OwnerChange>, Rejection> {
         // Without this rule, the rejection names its level for every action, as in earlier releases.
-        self.require(Rule::OwnerRequests)?;
-        self.require(request.action.rule())?;
+        self.require(Feature::OwnerRequests)?;
+        self.require(request.action.feature())?;
         let now_ms = self.meta.stamp_ms.max(request.now_ms);
         if self.has_effect_already(request) {
             return Ok(None);

@@ -15,7 +15,7 @@ use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::round::facts::RoundFacts;
 use crate::{
-    ClusterEvent, Effects, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Rule, Standing, State,
+    ClusterEvent, Effects, Feature, MemberNumber, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State,
 };
 
 /// What the settlement of one round does with the place of each member.
@@ -64,7 +64,7 @@ impl State {
         QueueRule {
             round,
             keep_rounds: settings.rounds_in_days(settings.forget_days),
-            removes_abandoned: self.has(Rule::AbandonedMembersLeave),
+            removes_abandoned: self.has(Feature::AbandonedMembersLeave),
             payout_wait: self.payout_wait(),
         }
     }
@@ -127,7 +127,7 @@ impl State {
 
     /// Deletes all rows of a member, except for its wallet.
     pub(crate) fn forget_member(&mut self, node: NodeId, fx: &mut Effects) {
-        if self.has(Rule::RemovalToWallet) {
+        if self.has(Feature::RemovalToWallet) {
             self.move_to_wallet(node, fx);
         }
         self.end_ownership(node, fx);

@@ -23,7 +23,7 @@ use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
 use crate::members::{Absence, Member, QueueState};
 use crate::round::Presence;
 use crate::time::Jump;
-use crate::{Effects, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite, Rule, Standing, State};
+use crate::{Effects, Feature, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite, Standing, State};
 
 /// An hour in ms. Hours are numbered from 1970, in the cluster's time.
 pub const HOUR_MS: u64 = 3_600_000;
@@ -173,11 +173,11 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
         QueueState::Entering | QueueState::OutOutdated => Presence::Unknown,
         QueueState::Out => {
             let is_banned = hot.standing == Standing::Banned && round <= hot.until.plus(grace_rounds);
-            let is_retired = level.has(Rule::RetiredIsNotDown) && member.retirement().is_some();
+            let is_retired = level.has(Feature::RetiredIsNotDown) && member.retirement().is_some();
             let may_be_reconnecting = hot.absence == Absence::RemovedBySupers
-                && (!level.has(Rule::LimitedReconnectGrace) || round <= hot.left_at.plus(grace_rounds));
+                && (!level.has(Feature::LimitedReconnectGrace) || round <= hot.left_at.plus(grace_rounds));
             // Only a settlement can put a listed member into the queue.
-            let waits_for_supers = level.has(Rule::UptimeOnceQueued) && member.is_on_list();
+            let waits_for_supers = level.has(Feature::UptimeOnceQueued) && member.is_on_list();
             if is_banned || is_retired || may_be_reconnecting || waits_for_supers {
                 Presence::Unknown
             } else {
@@ -190,7 +190,7 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
 impl State {
     /// Counts a round, before its settlement changes the queue.
     pub(crate) fn count_uptime(&mut self, record: &RoundRecord, fx: &mut Effects) {
-        if !self.has(Rule::Reliability) {
+        if !self.has(Feature::Reliability) {
             return;
         }
         let hour = record.now_ms / HOUR_MS;

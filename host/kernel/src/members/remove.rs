@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::members::Member;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, NodeId, Points, Rejection, Reply, RoundId, Rule, Standing, State};
+use crate::{ChangeSubject, Effects, Feature, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
 
 /// A settlement in flight may still name a member that has just left. After this number of rounds, none does.
 pub(super) const MIN_ROUNDS_ABSENT: u64 = STORED_QUEUES as u64;
@@ -40,7 +40,7 @@ impl State {
         if hot.pending_ban.is_some() {
             return Some("its ban is postponed: lift the ban first".into());
         }
-        if hot.earned != Points::ZERO && !self.has(Rule::RemovalToWallet) {
+        if hot.earned != Points::ZERO && !self.has(Feature::RemovalToWallet) {
             return Some(format!("it has earned {} points and not claimed them", hot.earned));
         }
         if self.payout_wait().holds(member, settled) {
@@ -48,7 +48,7 @@ impl State {
                 self.numbers.get(&member.profile.number).is_some_and(|node| self.check_key(node).is_err());
             let remedy = match self.accepted_address(member) {
                 None => "its owner must set a payout address, or claim them",
-                Some(_) if is_expelled && self.has(Rule::ReadmissionForPayout) => "admit it again, then close one",
+                Some(_) if is_expelled && self.has(Feature::ReadmissionForPayout) => "admit it again, then close one",
                 Some(_) => "close one first",
             };
             return Some(format!("its {} points wait for a payout: {remedy}", hot.earned));

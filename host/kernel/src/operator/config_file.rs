@@ -18,7 +18,7 @@ use crate::checks::CheckMode;
 use crate::points::receipts::content_digest;
 use crate::policies::decide::Slot;
 use crate::{
-    AuthMethod, Digest, Effects, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite, Rule, SettingChange,
+    AuthMethod, Digest, Effects, Feature, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite, SettingChange,
     Settings, State,
 };
 
@@ -154,7 +154,7 @@ pub enum Hold {
 impl State {
     /// Whether this super can report its file.
     pub fn accepts_file_of(&self, node: NodeId) -> bool {
-        self.has(Rule::ConfigFileReports) && self.meta.has_seat(node)
+        self.has(Feature::ConfigFileReports) && self.meta.has_seat(node)
     }
 
     /// Whether a report would change nothing, so that it can stay out of the log.
@@ -268,7 +268,7 @@ impl State {
     fn has_file_key(&self, key: &FileKey) -> bool {
         let FileKey::Setting(name) = key else { return true };
         name == Settings::ACCEPT_VERSIONS
-            || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.rule()))
+            || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.feature()))
     }
 
     /// Whether the config file of any super names a setting.
@@ -351,7 +351,7 @@ impl State {
     /// After a restore, the backup's settings and policies apply, and not those of the file on the restoring machine.
     pub(crate) fn forget_all_files(&mut self, fx: &mut Effects) {
         self.meta.file_owner = None;
-        if !self.has(Rule::ConfigFileReports) {
+        if !self.has(Feature::ConfigFileReports) {
             return;
         }
         let readers = self.meta.config_files.as_ref().map(|files| files.readers.clone());

@@ -18,7 +18,7 @@ use crate::base::limits::OPERATORS;
 use crate::operator::operate::Decision;
 use crate::operator::properties::RequiredRole;
 use crate::supers::permits::TrustedRole;
-use crate::{Author, ChangeSubject, Digest, Effects, Operation, Rejection, Reply, Rule, State, is_name};
+use crate::{Author, ChangeSubject, Digest, Effects, Feature, Operation, Rejection, Reply, State, is_name};
 
 crate::named_enum! {
     /// What an operator may do. Each role includes those before it.
@@ -53,7 +53,7 @@ pub struct NamedOperator {
     /// The end of the token's validity, ms since 1970; `None` = never.
     #[n(4)]
     pub expires_ms: Option<u64>,
-    /// The named operator who added it; always `None` before [`Rule::TokensEndWithCreator`].
+    /// The named operator who added it; always `None` before [`Feature::TokensEndWithCreator`].
     #[n(5)]
     pub creator: Option<String>,
 }
@@ -103,7 +103,7 @@ impl State {
 
     /// Checks the role of a named operator. The admin token, the socket and the config file have all rights.
     pub fn authorize(&self, author: Option<&Author>, needed: OperatorRole) -> Result<(), Rejection> {
-        let named = author.and_then(|author| author.operator.as_ref()).filter(|_| self.has(Rule::NamedOperators));
+        let named = author.and_then(|author| author.operator.as_ref()).filter(|_| self.has(Feature::NamedOperators));
         let Some((name, digest)) = named else { return Ok(()) };
         let operator = self.operators().find(|operator| (&operator.name, &operator.digest) == (name, digest));
         match operator.filter(|operator| !operator.is_expired(self.meta.stamp_ms)) {
@@ -115,7 +115,7 @@ impl State {
 
     /// The named operator whose token limits the tokens that the current command creates.
     pub(crate) fn creator(&self, fx: &Effects) -> Option<&NamedOperator> {
-        let (name, _) = fx.author.as_ref()?.operator.as_ref().filter(|_| self.has(Rule::TokensEndWithCreator))?;
+        let (name, _) = fx.author.as_ref()?.operator.as_ref().filter(|_| self.has(Feature::TokensEndWithCreator))?;
         self.operators().find(|operator| operator.name == *name)
     }
 

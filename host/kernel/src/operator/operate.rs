@@ -7,15 +7,15 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 
-use crate::operator::properties::RequiredRule;
+use crate::operator::properties::RequiredFeature;
 use crate::points::payout::PayoutRequest;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
 use crate::round::Presence;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, NodeId, Operate, Operation,
-    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Rule, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, Operate, Operation,
+    PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, State,
 };
 
 mod settings;
@@ -33,15 +33,15 @@ impl State {
         self.check_operator_texts(operate)?;
         let now_ms = self.advance_time(operate.now_ms);
         self.authorize(operate.author.as_ref(), self.role_for(&operate.operation))?;
-        if let RequiredRule::Enforced(rule) = operate.operation.properties().rule {
-            self.require(rule)?;
+        if let RequiredFeature::Enforced(feature) = operate.operation.properties().feature {
+            self.require(feature)?;
         }
         let decision = Decision { by: operate.by, reason: &operate.reason, now_ms };
         self.require_pending_edit(operate, fx)?;
         let request = self.require_consent(&operate.operation, decision, fx)?;
         let reply = match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, fx),
-            Operation::AcceptMoves(Slot::Reward) if self.has(Rule::PayFlow) => Ok(self.accept_pause(decision, fx)),
+            Operation::AcceptMoves(Slot::Reward) if self.has(Feature::PayFlow) => Ok(self.accept_pause(decision, fx)),
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, fx),
             Operation::Ban { node, rounds } => self.ban_node(*node, *rounds, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
@@ -127,8 +127,9 @@ impl State {
         let Activation { slot, policy, emergency, .. } = activation;
         let SlotRow { active, scheduled, .. } = self.slot(slot).row;
         let reply = self.activate(activation, decision.by, fx)?;
-        let is_repeated =
-            self.has(Rule::IdempotentOperations) && scheduled.is_some() && scheduled == self.slot(slot).row.scheduled;
+        let is_repeated = self.has(Feature::IdempotentOperations)
+            && scheduled.is_some()
+            && scheduled == self.slot(slot).row.scheduled;
         if let Reply::From { round, .. } = reply
             && !is_repeated
             && active != Some(policy)
@@ -248,7 +249,7 @@ impl State {
             return Err(Rejection::Malformed { what });
         }
         let (settled, span) = (self.meta.settled, self.meta.settings.moves_rounds);
-        let ignores_repeats = self.has(Rule::IdempotentOperations);
+        let ignores_repeats = self.has(Feature::IdempotentOperations);
         let row = &mut self.slot_mut(slot).row;
         // A repeated request would also accept the moves since the first one, and so double the limit.
         let was_accepted = row.moves_accepted > RoundId(0) && settled.since(row.moves_accepted) < span;
@@ -284,7 +285,7 @@ impl State {
         let no_member = self.no_member(&node);
         let member = self.members.get_mut(&node).ok_or(no_member)?;
         let from = member.profile.class;
-        if from == class && self.meta.level.has(Rule::IdempotentOperations) {
+        if from == class && self.meta.level.has(Feature::IdempotentOperations) {
             return Ok(Reply::Changed { count: 0 });
         }
         member.profile.class = class;

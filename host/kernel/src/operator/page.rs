@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::base::plain;
 use crate::members::labels;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Rejection, Reply, Rule, State};
+use crate::{ChangeSubject, Effects, Feature, Rejection, Reply, State};
 
 pub const TITLE_CHARS: usize = 80;
 /// The text is in the row that every command writes, so it is an introduction and no document.
@@ -54,9 +54,9 @@ pub struct PageChange {
 }
 
 impl PageChange {
-    /// The newest rule that this change needs. Supers of earlier releases would ignore a link.
-    pub const fn rule(&self) -> Rule {
-        if self.link.is_some() { Rule::PageLink } else { Rule::PageTexts }
+    /// The newest feature that this change needs. Supers of earlier releases would ignore a link.
+    pub const fn feature(&self) -> Feature {
+        if self.link.is_some() { Feature::PageLink } else { Feature::PageTexts }
     }
 }
 

@@ -5,7 +5,7 @@ use crate::members::admission::Terms;
 use crate::policies::approval::Scope;
 use crate::policies::decide::Slot;
 use crate::supers::permits::TrustedRole;
-use crate::{Digest, NodeId, Operation, Rule};
+use crate::{Digest, Feature, NodeId, Operation};
 
 /// What the code around an operation must know about it, apart from its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Properties {
     pub role: RequiredRole,
     /// The data whose [tag](crate::operator::tags) can be the condition of the operation; `None` if it accepts no tag.
     pub target: Option<Target>,
-    pub rule: RequiredRule,
+    pub feature: RequiredFeature,
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
     pub consent: Consent,
@@ -44,13 +44,13 @@ pub enum Target {
     Validators,
 }
 
-/// The rule that introduced an operation and its arguments. No super may propose it earlier.
+/// The feature that introduced an operation and its arguments. No super may propose it earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequiredRule {
-    /// `apply` refuses the operation without this rule. New operations use this.
-    Enforced(Rule),
-    /// Only the proposing super checks the rule. Earlier releases apply the operation at any level, so `apply` must too.
-    Assumed(Rule),
+pub enum RequiredFeature {
+    /// `apply` refuses the operation without this feature. New operations use this.
+    Enforced(Feature),
+    /// Only the proposing super checks the feature. Earlier releases apply the operation at any level, so `apply` must too.
+    Assumed(Feature),
 }
 
 /// What a leader does with a command while the states of the supers are [disputed](crate::machine::divergence).
@@ -87,30 +87,30 @@ impl Operation {
         use AfterRestore::{Kept, Undone};
         use Consent::{AdmitsSuper, Approvers, Nobody, Socket};
         use InDispute::{Allowed, Refused};
+        use RequiredFeature::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
-        use RequiredRule::{Assumed, Enforced};
         use Target::{Class, Labels, Policies, Settings, Validators};
 
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
         // Supers of earlier releases ignore a scheme.
-        let with_endpoint = |endpoint: &Option<Endpoint>, rule| {
+        let with_endpoint = |endpoint: &Option<Endpoint>, feature| {
             let has_scheme = endpoint.as_ref().is_some_and(|endpoint| endpoint.service.scheme.is_some());
-            Enforced(if has_scheme { Rule::EndpointSchemes } else { rule })
+            Enforced(if has_scheme { Feature::EndpointSchemes } else { feature })
         };
         // An owner chooses where the pay goes.
         let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
-        let (role, target, rule, in_dispute, after_restore, consent) = match self {
-            Self::AcceptRound => (Admin, None, Assumed(Rule::Original), Allowed, Kept, Nobody),
+        let (role, target, feature, in_dispute, after_restore, consent) = match self {
+            Self::AcceptRound => (Admin, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
             Self::RewindTime { .. } | Self::ConfirmTime => {
-                (Admin, None, Enforced(Rule::TimeCorrections), Allowed, Kept, Nobody)
+                (Admin, None, Enforced(Feature::TimeCorrections), Allowed, Kept, Nobody)
             }
-            Self::ConfirmRestore => (Admin, None, Enforced(Rule::RestoreRecovery), Allowed, Undone, Nobody),
-            Self::Recover(_) => (Admin, None, Enforced(Rule::RestoreRecovery), Refused, Kept, Socket),
+            Self::ConfirmRestore => (Admin, None, Enforced(Feature::RestoreRecovery), Allowed, Undone, Nobody),
+            Self::Recover(_) => (Admin, None, Enforced(Feature::RestoreRecovery), Refused, Kept, Socket),
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
-                (Admin, Some(Settings), Assumed(Rule::Original), Allowed, Kept, Approvers(Scope::Settings))
+                (Admin, Some(Settings), Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Settings))
             }
-            Self::ReadFile(_) => (Admin, None, Enforced(Rule::ConfigFileReports), Allowed, Undone, Nobody),
+            Self::ReadFile(_) => (Admin, None, Enforced(Feature::ConfigFileReports), Allowed, Undone, Nobody),
 
             Self::AcceptMoves(slot)
             | Self::Activate { slot, .. }
@@ -118,90 +118,92 @@ impl Operation {
             | Self::Rollback(slot)
             | Self::SetBuiltin { slot, .. }
             | Self::SetShadow { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Assumed(slot.rule()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Assumed(slot.feature()), Allowed, Kept, Nobody)
             }
             Self::StoreFilePolicy { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Enforced(slot.rule()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Enforced(slot.feature()), Allowed, Kept, Nobody)
             }
-            Self::SetApprovers(_) => (Admin, None, Enforced(Rule::PolicyApprovals), Allowed, Kept, Nobody),
-            Self::ResetApprovers => (Admin, None, Enforced(Rule::ApproverReset), Allowed, Kept, Socket),
+            Self::SetApprovers(_) => (Admin, None, Enforced(Feature::PolicyApprovals), Allowed, Kept, Nobody),
+            Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket),
 
-            Self::Ban { .. } => (Operator, None, Assumed(Rule::Original), Allowed, Kept, Nobody),
+            Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
             Self::LiftNodes(_) | Self::LiftPolicy { .. } => {
-                (Operator, None, Assumed(Rule::Original), Allowed, Kept, Nobody)
+                (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody)
             }
             Self::AnswerObjection { number: None, .. } => {
-                (Operator, None, Assumed(Rule::OwnerRequests), Allowed, Kept, Nobody)
+                (Operator, None, Assumed(Feature::OwnerRequests), Allowed, Kept, Nobody)
             }
             Self::AnswerObjection { number: Some(_), .. } => {
-                (Operator, None, Assumed(Rule::NumberedObjections), Allowed, Kept, Nobody)
+                (Operator, None, Assumed(Feature::NumberedObjections), Allowed, Kept, Nobody)
             }
             Self::SetClass { node, .. } => {
-                (Operator, Some(Class(*node)), Assumed(Rule::Original), Allowed, Kept, Nobody)
+                (Operator, Some(Class(*node)), Assumed(Feature::Original), Allowed, Kept, Nobody)
             }
             Self::ApproveEndpoint { endpoint, .. } => {
-                (Admin, None, with_endpoint(endpoint, Rule::Checks), Allowed, Kept, Nobody)
+                (Admin, None, with_endpoint(endpoint, Feature::Checks), Allowed, Kept, Nobody)
             }
-            Self::ChangeList(_) => (Admin, None, Enforced(Rule::Lists), Allowed, Kept, Nobody),
-            Self::SyncList(_) => (Admin, None, Enforced(Rule::AtomicPlans), Allowed, Kept, Nobody),
-            Self::VerifyOwner { .. } => (Admin, None, Enforced(Rule::Lists), Allowed, Kept, Approvers(Scope::Payouts)),
+            Self::ChangeList(_) => (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Nobody),
+            Self::SyncList(_) => (Admin, None, Enforced(Feature::AtomicPlans), Allowed, Kept, Nobody),
+            Self::VerifyOwner { .. } => {
+                (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Approvers(Scope::Payouts))
+            }
             Self::SetLabels { node, .. } => {
-                (Operator, Some(Labels(*node)), Enforced(Rule::Labels), Allowed, Kept, Nobody)
+                (Operator, Some(Labels(*node)), Enforced(Feature::Labels), Allowed, Kept, Nobody)
             }
-            Self::SetLabelTable(_) => (Operator, None, Enforced(Rule::Quantities), Allowed, Kept, Nobody),
-            Self::SetPage(change) => (Operator, None, Enforced(change.rule()), Allowed, Kept, Nobody),
+            Self::SetLabelTable(_) => (Operator, None, Enforced(Feature::Quantities), Allowed, Kept, Nobody),
+            Self::SetPage(change) => (Operator, None, Enforced(change.feature()), Allowed, Kept, Nobody),
             Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
-                (Admin, None, Assumed(Rule::MemberRemoval), Allowed, Kept, Nobody)
+                (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody)
             }
             Self::Invite { terms, .. } => {
-                let rule = with_endpoint(&terms.endpoint, Rule::Admission);
-                (with_terms(terms, Operator), None, rule, Allowed, Undone, for_owner(terms))
+                let feature = with_endpoint(&terms.endpoint, Feature::Admission);
+                (with_terms(terms, Operator), None, feature, Allowed, Undone, for_owner(terms))
             }
             Self::Admit { node, terms } => {
-                let rule = with_endpoint(&terms.endpoint, Rule::Admission);
-                (with_terms(terms, ByKey(*node)), None, rule, Allowed, Kept, for_owner(terms))
+                let feature = with_endpoint(&terms.endpoint, Feature::Admission);
+                (with_terms(terms, ByKey(*node)), None, feature, Allowed, Kept, for_owner(terms))
             }
-            Self::Expel(_) => (Operator, None, Enforced(Rule::Admission), Allowed, Kept, Nobody),
+            Self::Expel(_) => (Operator, None, Enforced(Feature::Admission), Allowed, Kept, Nobody),
 
             Self::Compensate(_) => {
-                (Admin, None, Assumed(Rule::Original), Allowed, Kept, Approvers(Scope::Compensations))
+                (Admin, None, Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Compensations))
             }
             Self::CompensateOnce { .. } => {
-                (Admin, None, Assumed(Rule::CompensationKeys), Allowed, Kept, Approvers(Scope::Compensations))
+                (Admin, None, Assumed(Feature::CompensationKeys), Allowed, Kept, Approvers(Scope::Compensations))
             }
             Self::ClosePayout { .. } => {
-                (Admin, None, Enforced(Rule::Payouts), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::Payouts), Refused, Kept, Approvers(Scope::Payouts))
             }
             Self::ClosePayoutWith(_) => {
-                (Admin, None, Enforced(Rule::PayoutTerms), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::PayoutTerms), Refused, Kept, Approvers(Scope::Payouts))
             }
             Self::ReturnPayout { .. } => {
-                (Admin, None, Enforced(Rule::PayoutReturns), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::PayoutReturns), Refused, Kept, Approvers(Scope::Payouts))
             }
 
             Self::AddValidator(_) | Self::RemoveValidator(_) => {
-                (Admin, Some(Validators), Assumed(Rule::Original), Allowed, Undone, Nobody)
+                (Admin, Some(Validators), Assumed(Feature::Original), Allowed, Undone, Nobody)
             }
-            Self::RetryBatch(_) => (Admin, None, Assumed(Rule::Original), Allowed, Undone, Nobody),
-            Self::RetryBatches => (Admin, None, Enforced(Rule::RetryAllBatches), Allowed, Undone, Nobody),
-            Self::AcceptLoss(_) => (Admin, None, Enforced(Rule::KeptRecords), Allowed, Kept, Nobody),
-            Self::StoreGroupChange { .. } => (Admin, None, Assumed(Rule::IdempotencyKeys), Allowed, Undone, Nobody),
+            Self::RetryBatch(_) => (Admin, None, Assumed(Feature::Original), Allowed, Undone, Nobody),
+            Self::RetryBatches => (Admin, None, Enforced(Feature::RetryAllBatches), Allowed, Undone, Nobody),
+            Self::AcceptLoss(_) => (Admin, None, Enforced(Feature::KeptRecords), Allowed, Kept, Nobody),
+            Self::StoreGroupChange { .. } => (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody),
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
-                (Admin, None, Assumed(Rule::Permits), Allowed, Undone, AdmitsSuper)
+                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, AdmitsSuper)
             }
-            Self::IssuePermit { .. } => (Admin, None, Assumed(Rule::Permits), Allowed, Undone, Nobody),
-            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(Rule::Permits), Allowed, Kept, Nobody),
-            Self::UsePermit { .. } => (Admin, None, Assumed(Rule::Permits), Allowed, Kept, Nobody),
-            Self::AddOperator { .. } => (Admin, None, Enforced(Rule::NamedOperators), Allowed, Undone, Nobody),
-            Self::RevokeOperator(_) => (Admin, None, Assumed(Rule::NamedOperators), Allowed, Kept, Nobody),
+            Self::IssuePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Undone, Nobody),
+            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
+            Self::UsePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
+            Self::AddOperator { .. } => (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody),
+            Self::RevokeOperator(_) => (Admin, None, Assumed(Feature::NamedOperators), Allowed, Kept, Nobody),
         };
-        Properties { role, target, rule, in_dispute, after_restore, consent }
+        Properties { role, target, feature, in_dispute, after_restore, consent }
     }
 
-    /// The newest rule that the cluster must have before a super proposes this operation.
-    pub fn rule(&self) -> Rule {
-        let (RequiredRule::Enforced(rule) | RequiredRule::Assumed(rule)) = self.properties().rule;
-        rule
+    /// The newest feature that the cluster must have before a super proposes this operation.
+    pub fn feature(&self) -> Feature {
+        let (RequiredFeature::Enforced(feature) | RequiredFeature::Assumed(feature)) = self.properties().feature;
+        feature
     }
 
     /// The slot whose policies it changes.

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use minicbor::Encode;
 
 use crate::operator::properties::Target;
-use crate::{Digest, Effects, NodeId, Operate, Operation, Rejection, Reply, Rule, State};
+use crate::{Digest, Effects, Feature, NodeId, Operate, Operation, Rejection, Reply, State};
 
 impl State {
     /// The tag of the active and the scheduled settings.
@@ -39,7 +39,7 @@ impl State {
     pub fn member_tag(&self, node: &NodeId) -> Option<Digest> {
         let member = self.members.get(node)?;
         let (profile, labels) = (&member.profile, member.labels());
-        if self.has(Rule::LabelsInTag) && !labels.is_empty() {
+        if self.has(Feature::LabelsInTag) && !labels.is_empty() {
             return Some(tag(3, &(node, profile.number, profile.class, labels)));
         }
         Some(tag(3, &(node, profile.number, profile.class)))
@@ -51,7 +51,7 @@ impl State {
     }
 
     fn target_of(&self, operation: &Operation) -> Option<Target> {
-        let has_tag = |target: &Target| self.has(Rule::LabelsInTag) || !matches!(target, Target::Labels(_));
+        let has_tag = |target: &Target| self.has(Feature::LabelsInTag) || !matches!(target, Target::Labels(_));
         operation.properties().target.filter(has_tag)
     }
 

@@ -15,8 +15,8 @@ use crate::base::limits::{COMPENSATION_KEYS, COMPENSATION_POINTS, COMPENSATIONS}
 use crate::operator::operate::Decision;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, Compensation, Digest, Effects, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RoundId,
-    Rule, State,
+    ChangeSubject, Compensation, Digest, Effects, Feature, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
+    RoundId, State,
 };
 
 /// Keys of the latest compensations, oldest first, at most [`COMPENSATION_KEYS`].
@@ -171,7 +171,7 @@ impl State {
     /// Checks that the cluster may still issue these points.
     fn check_compensation_total(&self, sum: Points) -> Result<(), Rejection> {
         let left = self.meta.issuable();
-        if self.has(Rule::PointsLimit) && sum.0 > left {
+        if self.has(Feature::PointsLimit) && sum.0 > left {
             let what = "the points of all lines together".into();
             return Err(Rejection::OutOfBounds { what, min: 1, max: left.unsigned_abs() });
         }
@@ -202,11 +202,11 @@ impl State {
                 )
             });
         }
-        self.meta.last_credit = self.has(Rule::PayoutDigest).then_some(fx.index);
+        self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(fx.index);
         if let Some(key) = key {
             self.meta.compensated.add(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms });
         }
-        let has_singular = self.has(Rule::SingularNouns);
+        let has_singular = self.has(Feature::SingularNouns);
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };
         let rows = if has_singular && lines.len() == 1 { "line" } else { "lines" };
         let to = format!("{sum} {points} in {} {rows}", lines.len());

@@ -15,8 +15,8 @@ use crate::members::owner::key::KeyError;
 use crate::members::{ClaimAnswer, Hot, LastClaim, Member};
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
 use crate::{
-    Amount, BasisPoints, Claim, Claimed, ClusterEvent, Digest, Effects, LedgerLine, LineKind, LogIndex, Meta, NodeId,
-    Points, Rejection, Reply, RowWrite, Rule, State, Transfer, Transferred,
+    Amount, BasisPoints, Claim, Claimed, ClusterEvent, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, Meta,
+    NodeId, Points, Rejection, Reply, RowWrite, State, Transfer, Transferred,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -179,7 +179,7 @@ impl State {
             return Some(Err(rejection));
         }
         let max = self.points_max();
-        if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has(Rule::PointsLimit) && amount > max)
+        if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has(Feature::PointsLimit) && amount > max)
         {
             return Some(Err(Rejection::OutOfBounds { what: "amount".into(), min: 1, max }));
         }
@@ -214,7 +214,7 @@ impl State {
 
     /// The largest amount that a claim or transfer can name.
     fn points_max(&self) -> u64 {
-        if self.has(Rule::PointsLimit) { POINTS as u64 } else { i64::MAX as u64 }
+        if self.has(Feature::PointsLimit) { POINTS as u64 } else { i64::MAX as u64 }
     }
 
     /// The fee for a claim that creates a wallet; 0 if the wallet exists or is that of the node or its owner.
@@ -276,8 +276,8 @@ impl State {
     fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>, fx: &mut Effects) {
         let round = self.meta.settled;
         let before = self.members.get(&claim.node).map_or(0, |member| self.claims_since_settlement(member));
-        let request = self.has(Rule::RepeatsByContent).then_some((claim.amount, claim.to));
-        let keeps_latest = self.has(Rule::LatestClaimExpiry);
+        let request = self.has(Feature::RepeatsByContent).then_some((claim.amount, claim.to));
+        let keeps_latest = self.has(Feature::LatestClaimExpiry);
         let Some(member) = self.members.get_mut(&claim.node) else { return };
         let Claim { sequence, digest, expires_ms, .. } = *claim;
         // An earlier claim can be valid for longer than this one. A member that is removed before that could repeat it.
@@ -302,7 +302,7 @@ impl State {
         }
         let Transfer { from, sequence, expires_ms, to, digest, .. } = *transfer;
         let (amount, fee) = (to_points(transfer.amount), self.transfer_fee(to));
-        let stored_to = self.has(Rule::RepeatsByContent).then_some(to);
+        let stored_to = self.has(Feature::RepeatsByContent).then_some(to);
         let Some(payer) = self.wallets.get_mut(&from) else { return Err(Rejection::UnknownNode) };
         payer.take(amount, now_ms);
         let credited = amount.minus(fee);
@@ -397,7 +397,7 @@ impl Meta {
     /// Points that may still be issued. From feature level 1 on, the total of all points that were ever issued stays
     /// within [`POINTS`]. Below level 1, only the range of the treasury's balance limits them.
     pub(crate) fn issuable(&self) -> i64 {
-        let left = if self.level.has(Rule::PointsLimit) {
+        let left = if self.level.has(Feature::PointsLimit) {
             POINTS.saturating_sub(self.issued.0)
         } else {
             i64::MAX.saturating_add(self.treasury.0)

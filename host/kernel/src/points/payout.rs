@@ -19,7 +19,7 @@ use crate::base::limits::{PAYOUT_NAME_CHARS, PAYOUT_WAIT_DAYS};
 use crate::members::Member;
 use crate::points::address::PayoutAddress;
 use crate::points::amounts::{AmountError, Price};
-use crate::{Digest, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, Rule, State};
+use crate::{Digest, Feature, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, State};
 
 mod close;
 pub mod coverage;
@@ -244,7 +244,7 @@ impl Member {
     /// The value for [`LastClaim::total`](crate::members::LastClaim::total). Claims are stored apart, and not payouts, so
     /// that a payout need not rewrite the profiles of all members.
     pub(crate) fn total_of_claims(&self, level: FeatureLevel) -> Option<Points> {
-        level.has(Rule::ClaimTotals).then(|| self.claimed().minus(self.claimed_at_retirement()))
+        level.has(Feature::ClaimTotals).then(|| self.claimed().minus(self.claimed_at_retirement()))
     }
 
     /// Stores the total of its claims, so that a later payout does not count as one. Returns whether the profile changed.
@@ -276,7 +276,7 @@ impl PayoutWait {
             return false;
         }
         let (address, is_recent) = (member.payout_address(), member.rounds_absent(settled) <= self.longest_rounds);
-        if !self.level.has(Rule::PointsAwaitPayout) {
+        if !self.level.has(Feature::PointsAwaitPayout) {
             return address.is_some() && self.last_payout < member.hot.left_at && is_recent;
         }
         match (address.is_some_and(|address| address.is_accepted(self.needs_ethereum)), self.makes_payouts) {
@@ -307,7 +307,7 @@ impl State {
 
     /// Whether payout addresses must be those of Ethereum.
     pub fn needs_ethereum(&self) -> bool {
-        self.has(Rule::PayoutAddressSettings) && self.meta.settings.payout_addresses == 1
+        self.has(Feature::PayoutAddressSettings) && self.meta.settings.payout_addresses == 1
     }
 
     /// The address of a member, unless it was set before the network required another form.
@@ -317,7 +317,7 @@ impl State {
 
     /// Whether a retirement leaves the member's points for a payout, instead of moving them to a wallet.
     pub fn keeps_points_at_retirement(&self, member: &Member) -> bool {
-        member.payout_address().is_some() || self.has(Rule::PointsAwaitPayout) && self.makes_payouts()
+        member.payout_address().is_some() || self.has(Feature::PointsAwaitPayout) && self.makes_payouts()
     }
 
     pub(crate) fn payout_wait(&self) -> PayoutWait {

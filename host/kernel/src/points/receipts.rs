@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
-use crate::{Digest, Effects, FeatureLevel, Meta, Rejection, RowWrite, Rule, State};
+use crate::{Digest, Effects, Feature, FeatureLevel, Meta, Rejection, RowWrite, State};
 
 /// The fields that identify a signed request and limit its validity.
 #[derive(Clone, Copy, Debug)]
@@ -101,7 +101,7 @@ impl SignedRequest {
             return Err(Rejection::ExpiresTooLate { latest_ms });
         }
         let max = SEQUENCE_MAX.max(last_sequence.saturating_add(SEQUENCE_STEP));
-        if level.has(Rule::SequenceLimit) && self.sequence > max {
+        if level.has(Feature::SequenceLimit) && self.sequence > max {
             return Err(Rejection::OutOfBounds { what: "sequence".into(), min: last_sequence.saturating_add(1), max });
         }
         match receipts.and_then(|receipts| receipts.fence_ms).filter(|fence_ms| self.expires_ms <= *fence_ms) {
@@ -118,7 +118,7 @@ impl SignedRequest {
         meta: &Meta,
         now_ms: u64,
     ) -> Option<Receipts<A>> {
-        if !meta.level.has(Rule::Receipts) {
+        if !meta.level.has(Feature::Receipts) {
             return None;
         }
         let mut receipts = receipts.unwrap_or(Receipts::new(None));
@@ -140,7 +140,7 @@ impl State {
     /// Restarts all sequences above [`SEQUENCE_MAX`] at 0, if the cluster has just reached feature level 5. Lower
     /// levels accepted every sequence, so a key may have none left.
     pub(crate) fn restart_high_sequences(&mut self, level_before: FeatureLevel, fx: &mut Effects) {
-        if level_before.has(Rule::SequenceLimit) || !self.has(Rule::SequenceLimit) {
+        if level_before.has(Feature::SequenceLimit) || !self.has(Feature::SequenceLimit) {
             return;
         }
         for (node, member) in self.members.iter_mut() {

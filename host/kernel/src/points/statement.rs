@@ -14,7 +14,8 @@ use crate::base::envelope::{STATEMENT_TYPE, verify};
 use crate::records::certificate::{ProofError, check_quorum};
 use crate::records::tree::{self, Tree};
 use crate::{
-    ClusterId, Digest, Effects, LogIndex, NodeId, Points, Rejection, Reply, RoundId, Rule, Signature, Standing, State,
+    ClusterId, Digest, Effects, Feature, LogIndex, NodeId, Points, Rejection, Reply, RoundId, Signature, Standing,
+    State,
 };
 
 /// The balances and the standing of one key: a leaf of the tree.
@@ -205,7 +206,7 @@ impl State {
     /// The number of rounds from one statement to the next; `None` if the cluster makes no statements.
     pub fn statement_rounds(&self) -> Option<u64> {
         let rounds = self.meta.settings.statement_rounds;
-        (rounds > 0 && self.has(Rule::Statements) && !self.validators.set.is_empty()).then_some(rounds)
+        (rounds > 0 && self.has(Feature::Statements) && !self.validators.set.is_empty()).then_some(rounds)
     }
 
     /// The first round after the last settled one that gets a statement.
@@ -221,7 +222,7 @@ impl State {
 
     /// Whether a statement can be sealed once a quorum has signed it.
     pub fn awaits_statement(&self, statement: &Statement) -> bool {
-        self.has(Rule::Statements)
+        self.has(Feature::Statements)
             && statement.cluster == self.meta.cluster
             && statement.set_version == self.validators.version
             && statement.round <= self.meta.settled

@@ -19,8 +19,8 @@ use crate::policies::decide::Slot;
 use crate::signed::Proof;
 use crate::supers::permits::TrustedRole;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, NodeId, PolicyEventKind, PolicyStep,
-    Rejection, Reply, RoundId, RowWrite, Rule, State, is_name,
+    AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind,
+    PolicyStep, Rejection, Reply, RoundId, RowWrite, State, is_name,
 };
 
 pub mod changes;
@@ -54,7 +54,7 @@ pub struct Approvers {
     pub threshold: u32,
     #[n(2)]
     pub keys: Vec<Approver>,
-    /// What needs approvals besides policies; always `None` before [`Rule::ChangeApprovals`].
+    /// What needs approvals besides policies; always `None` before [`Feature::ChangeApprovals`].
     #[n(3)]
     pub scopes: Option<Vec<Scope>>,
 }
@@ -92,9 +92,9 @@ pub struct Approval {
 }
 
 impl Approval {
-    /// The rule that introduced it.
-    pub const fn rule(&self) -> Rule {
-        if self.slot.is_some() { Rule::PolicyApprovals } else { Rule::ChangeApprovals }
+    /// The feature that introduced it.
+    pub const fn feature(&self) -> Feature {
+        if self.slot.is_some() { Feature::PolicyApprovals } else { Feature::ChangeApprovals }
     }
 }
 
@@ -253,7 +253,7 @@ impl State {
 
     /// Whether an approval adds a signer. Supers call this before they propose it, so that repeats stay out of the log.
     pub fn check_approval(&self, approval: &Approval) -> Result<bool, Rejection> {
-        self.require(approval.rule())?;
+        self.require(approval.feature())?;
         self.approvers().unwrap_or(&Approvers::default()).check_signers(&approval.proof)?;
         let earlier: Vec<NodeId> = match approval.slot {
             Some(slot) => {
@@ -304,7 +304,7 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         // Earlier releases cannot read a list with scopes.
-        let is_known = |(new, _): &(Approvers, u64)| new.scopes.is_none() || self.has(Rule::ChangeApprovals);
+        let is_known = |(new, _): &(Approvers, u64)| new.scopes.is_none() || self.has(Feature::ChangeApprovals);
         let Some((new, expires_ms)) = proof.approvers(&self.meta.cluster).ok().filter(is_known) else {
             return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
         };

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::name_of;
-use crate::{ChangeLogEntry, ChangeSubject, Digest, Rule, State};
+use crate::{ChangeLogEntry, ChangeSubject, Digest, Feature, State};
 
 /// How a slot gets another policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -34,7 +34,7 @@ impl State {
     ) -> ChangeLogEntry {
         ChangeLogEntry {
             now_ms: self.meta.stamp_ms,
-            policy_change: self.has(Rule::PolicyChangeKinds).then_some(kind),
+            policy_change: self.has(Feature::PolicyChangeKinds).then_some(kind),
             interval_ms: self.logged_interval_ms(),
             ..ChangeLogEntry::new(subject, name_of(from), name_of(to))
         }
@@ -42,7 +42,7 @@ impl State {
 
     /// See [`ChangeLogEntry::interval_ms`].
     pub(crate) fn logged_interval_ms(&self) -> Option<u64> {
-        self.has(Rule::LoggedInterval).then_some(self.meta.settings.interval_ms)
+        self.has(Feature::LoggedInterval).then_some(self.meta.settings.interval_ms)
     }
 }
 

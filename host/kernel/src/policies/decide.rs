@@ -15,7 +15,7 @@ use minicbor::{Decode, Encode};
 use crate::checks::exchange::{Reply, Request, Seed, Transport};
 use crate::checks::result::Verdict;
 use crate::records::review::Review;
-use crate::{Rule, Settings};
+use crate::{Feature, Settings};
 
 mod call;
 mod check;
@@ -104,10 +104,10 @@ pub struct Description {
 }
 
 impl Description {
-    /// The newest rule that nodes need to provide the policy's inputs.
-    pub fn rule(&self) -> Rule {
-        let authors = if self.reads_authors { Rule::AuthorFacts } else { Rule::Original };
-        self.columns().map(|column| column.rule()).fold(authors, Ord::max)
+    /// The newest feature that nodes need to provide the policy's inputs.
+    pub fn feature(&self) -> Feature {
+        let authors = if self.reads_authors { Feature::AuthorFacts } else { Feature::Original };
+        self.columns().map(|column| column.feature()).fold(authors, Ord::max)
     }
 }
 

@@ -12,7 +12,7 @@ use super::SlotRow;
 use crate::base::limits::{FAILING_MS, FAILING_ROLLBACK_MS, FAULT_WINDOW_ROUNDS};
 use crate::checks::CheckMode;
 use crate::policies::decide::{FaultKind, Slot};
-use crate::{Digest, Effects, RoundId, RowWrite, Rule, State};
+use crate::{Digest, Effects, Feature, RoundId, RowWrite, State};
 
 /// The latest fault of one kind that a policy has had.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +46,7 @@ impl SlotRow {
 impl State {
     /// Stores a fault of the slot's active policy in the last settled round.
     pub(crate) fn note_failure(&mut self, slot: Slot, kind: Option<FaultKind>, rolls_back: bool, fx: &mut Effects) {
-        if !self.has(Rule::PolicyFailures) {
+        if !self.has(Feature::PolicyFailures) {
             return;
         }
         let Some((policy, active)) = self.active(slot) else { return };
@@ -77,7 +77,7 @@ impl State {
 
     /// Whether a policy of the slot has failed recently. Below feature level 7, only the last rounds are known.
     pub fn is_failing(&self, slot: Slot) -> bool {
-        if self.has(Rule::PolicyFailures) {
+        if self.has(Feature::PolicyFailures) {
             return self.recent_failure(slot).is_some();
         }
         let row = &self.slot(slot).row;

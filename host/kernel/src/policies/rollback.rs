@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use super::{ScheduledActivation, SlotRow};
 use crate::base::limits::NOTICE_ROUNDS;
 use crate::policies::decide::Slot;
-use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Rejection, Reply, RowWrite, Rule, State};
+use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
 
 /// An operator's rollback, stored until another policy becomes active.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +46,7 @@ impl State {
         let row = &self.slot(slot).row;
         // A repeated activation of the active policy is no step. Cancelling it would keep the policy that should go.
         let is_step = |it: &ScheduledActivation| !it.is_rollback && it.policy != row.active;
-        let scheduled = row.scheduled.filter(|it| is_step(it) && self.has(Rule::OneStepRollback))?;
+        let scheduled = row.scheduled.filter(|it| is_step(it) && self.has(Feature::OneStepRollback))?;
         let is_rollback = |last: &LastRollback| {
             scheduled.policy == Some(last.to)
                 && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
@@ -90,7 +90,7 @@ impl State {
                 Reply::From { round, memory_empty, strikes_reset }
             }
         };
-        if self.has(Rule::FinalRollbacks) {
+        if self.has(Feature::FinalRollbacks) {
             let row = &mut self.slot_mut(slot).row;
             row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
             fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
@@ -100,7 +100,7 @@ impl State {
 
     /// Cancels the scheduled activation. Without one, the request repeats the last rollback, or is refused.
     fn roll_back_without_target(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
-        let keeps_automatic = self.has(Rule::FinalRollbacks);
+        let keeps_automatic = self.has(Feature::FinalRollbacks);
         let row = &self.slot(slot).row;
         let Some(scheduled) = row.scheduled else {
             return row.completed_rollback().map(|last| last.reply.clone()).ok_or(Rejection::NothingToRollBack);

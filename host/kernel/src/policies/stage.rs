@@ -74,7 +74,7 @@ impl State {
 
     pub(crate) fn stage(&mut self, stage: &Stage, fx: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(stage.now_ms);
-        self.require(stage.slot.rule().max(stage.description.rule()))?;
+        self.require(stage.slot.feature().max(stage.description.feature()))?;
         self.authorize(stage.author.as_ref(), OperatorRole::Admin)?;
         if !self.components.contains_key(&stage.component) {
             return Err(Rejection::UnknownPolicy);

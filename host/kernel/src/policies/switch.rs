@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use super::{Memory, SlotState};
 use crate::policies::decide::Slot;
 use crate::settlement::guardrails;
-use crate::{ClusterEvent, Digest, Effects, MemberNumber, PolicyEventKind, RoundId, RowWrite, Rule, State};
+use crate::{ClusterEvent, Digest, Effects, Feature, MemberNumber, PolicyEventKind, RoundId, RowWrite, State};
 
 /// Size of the strikes at the end of each row of saved memory, bytes. They are little endian.
 pub(crate) const STRIKES_BYTES: usize = 2;
@@ -43,7 +43,7 @@ impl State {
     fn restores_memory(&self, slot: Slot, policy: Option<Digest>, bytes: usize) -> bool {
         let SlotState { row, saved_memory: saved, .. } = self.slot(slot);
         // Memory that was saved at feature level 0 has no strikes.
-        let has_strikes = slot == Slot::Ban && self.has(Rule::StrikesPerPolicy);
+        let has_strikes = slot == Slot::Ban && self.has(Feature::StrikesPerPolicy);
         let fits = saved.row_bytes == bytes || has_strikes && saved.row_bytes == bytes + STRIKES_BYTES;
         policy.is_some() && row.previous == policy && fits
     }
@@ -62,7 +62,7 @@ impl State {
             let restores = self.restores_memory(slot, scheduled.policy, bytes);
             if inherits_memory {
                 self.slot_mut(slot).saved_memory = Memory::default();
-            } else if slot == Slot::Ban && self.has(Rule::StrikesPerPolicy) {
+            } else if slot == Slot::Ban && self.has(Feature::StrikesPerPolicy) {
                 self.swap_memory(restores, bytes, fx);
             } else {
                 let state = self.slot_mut(slot);
@@ -73,7 +73,7 @@ impl State {
                 self.forget_pending_bans(fx);
             }
         }
-        let raised = Some(&self.meta.settings).filter(|_| self.has(Rule::LoweredLimits));
+        let raised = Some(&self.meta.settings).filter(|_| self.has(Feature::LoweredLimits));
         let raised = raised.and_then(|settings| guardrails::raised_limits(None, settings));
         let state = self.slot_mut(slot);
         if scheduled.is_rollback {

@@ -12,7 +12,7 @@ use super::validators::Validator;
 use crate::base::limits::OPEN_BATCHES;
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
-use crate::{ChangeSubject, ClusterEvent, Digest, Effects, Rejection, Reply, RowWrite, Rule, State};
+use crate::{ChangeSubject, ClusterEvent, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
 
 /// The attempts in which a validator may have signed a root that its disk does not have. The default is none.
 ///
@@ -113,7 +113,7 @@ impl State {
     }
 
     pub(crate) fn renew_attempt(&mut self, renewal: RenewAttempt, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Rule::AttemptRenewal)?;
+        self.require(Feature::AttemptRenewal)?;
         let batch = self.unsealed_batch(renewal.batch)?;
         if batch.attempt != renewal.attempt {
             return Err(Rejection::StaleAttempt { attempt: batch.attempt });
@@ -164,7 +164,7 @@ impl State {
         batch.attempt = batch.attempt.saturating_add(1);
         fx.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
         fx.events.push(ClusterEvent::Ordered(Arc::clone(row)));
-        if self.has(Rule::AuthorFacts) {
+        if self.has(Feature::AuthorFacts) {
             self.complete_author_facts(number, fx);
         }
     }

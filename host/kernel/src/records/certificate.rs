@@ -120,7 +120,7 @@ pub struct Certificate {
     /// Signers and signatures, in ascending order of key.
     #[n(1)]
     pub signatures: Vec<(NodeId, Signature)>,
-    /// `None` unless the supers and a quorum of the validators had [`Rule::SignedTimes`](crate::Rule::SignedTimes).
+    /// `None` unless the supers and a quorum of the validators had [`Feature::SignedTimes`](crate::Feature::SignedTimes).
     #[n(2)]
     pub times: Option<SignedTimes>,
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::attempts::{LostAttempts, RenewAttempt};
 use super::order::Batch;
-use crate::{NodeId, Rule, State};
+use crate::{Feature, NodeId, State};
 
 /// The validators with a stream to this super, each with the attempts from which it abstains.
 pub type Attached<'a> = BTreeMap<NodeId, &'a LostAttempts>;
@@ -135,7 +135,7 @@ fn needs_renewal(state: &State, batch: &Batch, attached: &Attached<'_>, timeouts
     let signing = attached.values().filter(|lost| !lost.contains(batch)).count();
     let waiting = attached.values().filter(|lost| lost.ends_with(batch)).count();
     let would_help = waiting > 0 && signing + waiting >= state.quorum();
-    state.has(Rule::AttemptRenewal) && would_help && (signing < state.quorum() || timeouts > 0)
+    state.has(Feature::AttemptRenewal) && would_help && (signing < state.quorum() || timeouts > 0)
 }
 
 /// Returns the collector of a batch. Batch number and timeouts determine an index in the set, and the first available

@@ -19,8 +19,8 @@ use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::points::ledger::Account;
 use crate::policies::decide::{Slot, Tariff};
 use crate::{
-    ClusterEvent, ClusterId, Digest, Effects, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection, Reply,
-    RoundId, RowWrite, Rule, State,
+    ClusterEvent, ClusterId, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection,
+    Reply, RoundId, RowWrite, State,
 };
 
 /// Orders records: [`Command::Order`](crate::Command::Order). Every signature was checked before the
@@ -295,7 +295,7 @@ impl State {
             return Ok(Reply::Ordered(results));
         };
         // Records count under every policy, so that the counts are right when a quota is activated or backtested.
-        if self.has(Rule::AuthorFacts) {
+        if self.has(Feature::AuthorFacts) {
             contents.authors = Some(self.count_authors(&contents, fx));
         }
         let batch = Batch {
@@ -346,7 +346,7 @@ impl State {
         let cost = fee(&self.meta.tariff, submitted.record.body().len());
         // Validators verify every record, but only after its fee is paid. Without a fee, a second verification is no use.
         if cost > Points::ZERO
-            && self.has(Rule::AuthorSignatures)
+            && self.has(Feature::AuthorSignatures)
             && !(submitted.record.has_header(&self.meta.cluster, submitted.expires_ms) && authors.has_signed(submitted))
         {
             return Err(self.note_forgery("record", via, fx));

@@ -15,7 +15,7 @@ use super::record_set::RecordSet;
 use super::validators::Validators;
 use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Genesis, NodeId, Rejection, Reply, Rule, State};
+use crate::{ChangeSubject, Effects, Feature, Genesis, NodeId, Rejection, Reply, State};
 
 /// The sets of validators of an earlier incarnation of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -28,7 +28,7 @@ pub struct EarlierSets {
     pub sets: Vec<(u64, Vec<NodeId>)>,
 }
 
-/// Stored from [`Rule::KeptRecords`] on.
+/// Stored from [`Feature::KeptRecords`] on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PastRecords {
     /// The supers of earlier incarnations. A directory that one of them has signed proves the sets of its incarnation.
@@ -52,7 +52,7 @@ pub struct RecordFacts {
 }
 
 impl Validators {
-    /// The earlier sets that a restore before [`Rule::KeptRecords`] stores: these sets, which belong to the incarnation
+    /// The earlier sets that a restore before [`Feature::KeptRecords`] stores: these sets, which belong to the incarnation
     /// with this genesis, and those of the incarnations before it. At most [`VALIDATOR_SETS`], the newest ones.
     pub(crate) fn newest_earlier_sets(&self, genesis: Genesis) -> Option<Vec<EarlierSets>> {
         let mut earlier = self.earlier.clone().unwrap_or_default();
@@ -157,7 +157,7 @@ impl State {
     }
 
     pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, fx: &mut Effects) -> Result<Reply, Rejection> {
-        self.require(Rule::KeptRecords)?;
+        self.require(Feature::KeptRecords)?;
         let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
         let keys = count_keys(facts.sets.iter().flat_map(|incarnation| &incarnation.sets));
         if keys > 0 {

@@ -15,7 +15,7 @@ use super::times::SignedTimes;
 use super::tree;
 use crate::policies::decide::Slot;
 use crate::{
-    ClusterEvent, ClusterId, Digest, Effects, LogIndex, NodeId, Rejection, Reply, RowWrite, Rule, Signature, State,
+    ClusterEvent, ClusterId, Digest, Effects, Feature, LogIndex, NodeId, Rejection, Reply, RowWrite, Signature, State,
 };
 
 /// Seals a batch: [`Command::Seal`](crate::Command::Seal).
@@ -35,7 +35,7 @@ pub struct Seal {
     /// Signatures over the attestation that results from these codes.
     #[n(4)]
     pub signatures: Vec<(NodeId, Signature)>,
-    /// Ignored before [`Rule::SignedTimes`], as earlier releases do.
+    /// Ignored before [`Feature::SignedTimes`], as earlier releases do.
     #[n(5)]
     pub times: Option<SignedTimes>,
 }
@@ -141,7 +141,7 @@ impl State {
         let root = attestation.root;
         let mut signatures = seal.signatures.clone();
         signatures.sort_unstable_by_key(|(node, _)| *node);
-        let times = seal.times.clone().filter(|_| self.has(Rule::SignedTimes));
+        let times = seal.times.clone().filter(|_| self.has(Feature::SignedTimes));
         let certificate = Certificate { attestation, signatures, times };
         certificate
             .check_ordered_ms(batch.ordered_ms)

@@ -16,8 +16,8 @@ use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALID
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, NodeId, PolicyEventKind, Rejection,
-    Reply, RowWrite, Rule, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, FeatureLevel, NodeId, PolicyEventKind,
+    Rejection, Reply, RowWrite, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -82,7 +82,7 @@ impl Validators {
     fn start_version(&mut self, level: FeatureLevel) {
         self.version += 1;
         self.sets.push((self.version, self.set.iter().map(|validator| validator.node).collect()));
-        if !level.has(Rule::KeptRecords) {
+        if !level.has(Feature::KeptRecords) {
             let over = self.sets.len().saturating_sub(VALIDATOR_SETS);
             self.sets.drain(..over);
         }
@@ -225,7 +225,7 @@ impl State {
         if known.is_none() && self.validators.set.len() >= VALIDATORS {
             return Err(Rejection::Full { what: format!("the set: at most {VALIDATORS} validators") });
         }
-        if known.is_none() && self.has(Rule::KeptRecords) {
+        if known.is_none() && self.has(Feature::KeptRecords) {
             self.validators.check_keys(self.validators.set.len() + 1)?;
         }
         let has_connected =
@@ -253,7 +253,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<(), Rejection> {
-        self.require(Rule::ReturningNodes)?;
+        self.require(Feature::ReturningNodes)?;
         self.validators.check_keys(set.len())?;
         self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
         self.validators.start_version(self.meta.level);

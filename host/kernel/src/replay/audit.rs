@@ -18,7 +18,7 @@ use core::fmt;
 use crate::points::statement::{Statement, StatementTree};
 use crate::policies::decide::Policy;
 use crate::{
-    Command, Digest, FeatureLevel, LogIndex, NodeId, Outcome, Rejection, RoundId, RowWrite, Rule, Settle, State,
+    Command, Digest, Feature, FeatureLevel, LogIndex, NodeId, Outcome, Rejection, RoundId, RowWrite, Settle, State,
 };
 
 mod compare;
@@ -275,7 +275,7 @@ impl Auditor {
         self.check_announced(index, policies)?;
         let wrong_verdict = if let Command::Seal(seal) = command { self.wrong_verdict(seal, policies)? } else { None };
         let outcome = self.state.apply(index, command);
-        self.totals.count_command(command, &outcome, self.state.has(Rule::AuthorSignatures));
+        self.totals.count_command(command, &outcome, self.state.has(Feature::AuthorSignatures));
         let is_accepted = outcome.reply.is_ok();
         if let Command::Settle(settle) = command {
             // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.

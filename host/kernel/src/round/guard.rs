@@ -14,7 +14,7 @@
 use super::{GuardResult, Report, cause, fact};
 use crate::base::limits::SUSPECT_LAG_DIVISOR;
 use crate::members::Member;
-use crate::{BasisPoints, RoundId, Rule, Settings, State, Term, legacy};
+use crate::{BasisPoints, Feature, RoundId, Settings, State, Term, legacy};
 
 /// Evaluates a report. The round before it must be the last settled one in `state`. A result that the report already
 /// has is ignored.
@@ -43,7 +43,7 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
     if is_cut_off {
         result.causes |= cause::CUT_OFF;
     }
-    if !state.has(Rule::Blame) && legacy::guard::doubts_checks(report, state) {
+    if !state.has(Feature::Blame) && legacy::guard::doubts_checks(report, state) {
         result.causes |= cause::CHECKS;
     }
     result

@@ -21,7 +21,7 @@ use crate::checks::common_cause::Evidence;
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
 use crate::members::is_printable;
-use crate::{ClusterId, FeatureLevel, NodeId, RoundId, Rule, Seat, State, legacy};
+use crate::{ClusterId, Feature, FeatureLevel, NodeId, RoundId, Seat, State, legacy};
 
 /// The reason for rejecting a partial report. The leader then treats the report as missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -193,7 +193,7 @@ pub fn merge_without(
     let unconfirmed = seats_with_fact(fact::UNCONFIRMED, &partials, &positions);
     let doubting = seats_with_fact(fact::UNCONFIRMED | fact::LINK_DOUBTED, &partials, &positions);
     let can_confirm =
-        if state.has(Rule::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
+        if state.has(Feature::ConfirmationNeedsMembers) { seats_with_expected_members(state) } else { u8::MAX };
     let mut all_pings = Vec::with_capacity(len);
     for (at, (_, member)) in state.queued().enumerate() {
         let mut pings = match positions.to_base(at) {
@@ -206,7 +206,7 @@ pub fn merge_without(
             |seats: &[u8]| seats.get(at).is_some_and(|seats| silent & seats != 0 && silent & can_confirm & !seats == 0);
         if all_agree(&unconfirmed) {
             facts |= fact::UNCONFIRMED;
-        } else if state.has(Rule::LinkDoubts) {
+        } else if state.has(Feature::LinkDoubts) {
             pings.is_link_doubted = all_agree(&doubting);
         }
         report.facts.push(facts);
@@ -217,7 +217,7 @@ pub fn merge_without(
     for partial in &partials {
         merge_lists(&mut report, partial, &positions, state.meta.level);
     }
-    if !state.has(Rule::Blame) {
+    if !state.has(Feature::Blame) {
         legacy::presence::decide(&mut report, state, open.base, grace, &all_pings);
         legacy::presence::guard_and_excuse(&mut report, state, &partials, |at| positions.to_base(at));
         return report;
@@ -337,7 +337,7 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
         let Some(at) = positions.to_current(*at) else { continue };
         let Some(facts) = report.facts.get_mut(at) else { continue };
         *facts |= value & OBSERVED;
-        if level.has(Rule::RejectedInReports) && report.answered.get(at) == Some(&0) {
+        if level.has(Feature::RejectedInReports) && report.answered.get(at) == Some(&0) {
             *facts |= value & fact::REJECTED;
         }
     }

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use super::{Bits, Indexed, OpenRound};
 use crate::base::cbor::{Codec as _, impl_codec};
 use crate::checks::report::PartialChecks;
-use crate::{Digest, FeatureLevel, NodeId, Rule, Seat, Signature};
+use crate::{Digest, Feature, FeatureLevel, NodeId, Seat, Signature};
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
 /// the queue after the settlement of `base`.
@@ -88,7 +88,7 @@ impl PartialReport {
     /// Rounds round trips and durations of checks, by at most 1.6 % above 2 ms. Finer differences are only jitter, and
     /// history would store them for every member. Does nothing below feature level 5.
     pub fn coarsen_times(&mut self, level: FeatureLevel) {
-        if !level.has(Rule::CoarseTimes) {
+        if !level.has(Feature::CoarseTimes) {
             return;
         }
         let durations = self.checks.iter_mut().flat_map(|checks| &mut checks.columns.durations);

@@ -141,7 +141,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert!(refusal.is_some() || outcome.writes.iter().map(points).sum::<i64>() == preview.total.0);
         Some("compensation")
     } else if let Operation::ClosePayout { name, minimum } = operation
-        && state.has(operation.rule())
+        && state.has(operation.feature())
     {
         compare_payout(state, &PayoutRequest::new(name, *minimum), outcome);
         Some("payout")
@@ -160,7 +160,7 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
         assert_eq!((share.members as usize, share.points.0), (lines.len(), lines.iter().sum()));
         (share.members > 0).then_some("return")
     } else if let Operation::RemoveAbsentMembers { days } = operation
-        && state.has(operation.rule())
+        && state.has(operation.feature())
     {
         let removed: Vec<NodeId> = outcome
             .writes

@@ -25,8 +25,8 @@ use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection, Reply,
-    RoundId, Rule, Settings, Standing, State,
+    ChangeSubject, ClusterEvent, Digest, Effects, Feature, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection,
+    Reply, RoundId, Settings, Standing, State,
 };
 
 /// The ban of a member.
@@ -67,7 +67,7 @@ impl Member {
 
     /// The standing that its moves name.
     pub(crate) fn recorded_standing(&self, level: FeatureLevel) -> Standing {
-        if level.has(Rule::ListedBanMoves) { self.imposed_standing() } else { self.hot.standing }
+        if level.has(Feature::ListedBanMoves) { self.imposed_standing() } else { self.hot.standing }
     }
 
     /// Whether the settled round ends a ban that the member serves as a suspension.
@@ -102,7 +102,7 @@ impl State {
         if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
         }
-        let starts_afresh = self.meta.level.has(Rule::FreshStartAfterBan);
+        let starts_afresh = self.meta.level.has(Feature::FreshStartAfterBan);
         member.hot.standing = Standing::Probation;
         member.hot.serves_ban = false;
         member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
@@ -145,7 +145,7 @@ impl State {
 
     /// The counts [`banned`](crate::RoundRecord::banned) and [`left`](crate::RoundRecord::left) of the next round.
     pub(crate) fn count_outside_queue(&self) -> (u32, u32) {
-        if self.members.len() == self.queue.len() || !self.has(Rule::BannedCount) {
+        if self.members.len() == self.queue.len() || !self.has(Feature::BannedCount) {
             return (0, 0);
         }
         let mut banned = 0;

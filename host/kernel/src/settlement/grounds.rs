@@ -14,7 +14,7 @@ use crate::checks::result::CheckResult;
 use crate::policies::decide::Slot;
 use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
 use crate::{
-    Answer, Digest, Effects, Ip, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Rule, Seat, Settle,
+    Answer, Digest, Effects, Feature, Ip, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,
     SlotRecord, Standing, State,
 };
 
@@ -224,7 +224,7 @@ pub struct BanRecord {
 impl State {
     /// Adds a record for each ban of the command. For a settlement, call this before the queue changes.
     pub(crate) fn record_bans(&self, settle: Option<&Settle>, fx: &mut Effects) {
-        if !self.has(Rule::BanGrounds) {
+        if !self.has(Feature::BanGrounds) {
             return;
         }
         let mut hits = Hits::default();

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
 use crate::policies::{decide, deflate_delta, inflate_delta, xor};
-use crate::{BanColumns, BasisPoints, Effects, Mode, RewardColumns, RoundId, RowWrite, Rule, Settings, State};
+use crate::{BanColumns, BasisPoints, Effects, Feature, Mode, RewardColumns, RoundId, RowWrite, Settings, State};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
@@ -120,7 +120,7 @@ pub(crate) fn highest_limit(name: &str, raised: Option<&[(String, u64)]>) -> u64
 impl State {
     /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
     pub(crate) fn note_raised_limits(&mut self, fx: &mut Effects) {
-        if !self.has(Rule::LoweredLimits) {
+        if !self.has(Feature::LoweredLimits) {
             return;
         }
         for slot in Slot::OF_ROUNDS {
@@ -137,7 +137,7 @@ impl State {
     /// blame then: it stays active, and decides again once the limit is raised. Only a lowered time limit can still
     /// lead to a rollback, because [`State::count_fault`] counts wall-clock faults in any case.
     pub(crate) fn lowered_limit(&self, slot: Slot, fault: FaultKind) -> Option<&'static str> {
-        if !self.has(Rule::LoweredLimits) {
+        if !self.has(Feature::LoweredLimits) {
             return None;
         }
         let raised = self.slot(slot).row.raised_limits.as_deref();

@@ -22,7 +22,7 @@ use crate::settlement::guardrails;
 use crate::settlement::guardrails::{ExclusionRequest, Ruling};
 use crate::settlement::settle::{CheckedAnswer, Settlement, apply_memory_change};
 use crate::{
-    BanColumns, ClusterEvent, Effects, LogIndex, Move, MoveCause, PolicyEventKind, RoundId, RowWrite, Rule, Standing,
+    BanColumns, ClusterEvent, Effects, Feature, LogIndex, Move, MoveCause, PolicyEventKind, RoundId, RowWrite, Standing,
 };
 
 mod suspect;
@@ -85,7 +85,7 @@ impl<'a> Settlement<'a> {
                     StandingRequest { standing: Some(Standing::Banned), rounds, reason, pending: true, ..request };
             }
             let is_ban = request.standing == Some(Standing::Banned);
-            let drops_length = is_ban && !self.meta.level.has(Rule::ListedBanLength);
+            let drops_length = is_ban && !self.meta.level.has(Feature::ListedBanLength);
             if member.is_listed() && (drops_length || stays_suspended(member, request.standing)) {
                 request =
                     StandingRequest { standing: Some(Standing::Suspended), rounds: 0, is_for_ban: is_ban, ..request };
@@ -106,7 +106,7 @@ impl<'a> Settlement<'a> {
     ) {
         let is_postponed = ruling != Ruling::Allowed && request.standing == Some(Standing::Banned);
         let must_store = is_postponed
-            && self.meta.level.has(Rule::PendingBans)
+            && self.meta.level.has(Feature::PendingBans)
             && (request.pending || self.clears_memory(at, answer));
         let Some((_, member)) = self.rows.get_mut(at) else { return };
         member.hot.pending_ban =

@@ -5,7 +5,7 @@ use crate::policies::decide::Slot;
 use crate::round::Presence;
 use crate::settlement::guardrails;
 use crate::settlement::settle::{Settlement, apply_memory_change};
-use crate::{Effects, Points, RoundId, Rule};
+use crate::{Effects, Feature, Points, RoundId};
 
 impl Settlement<'_> {
     /// Pays the reward policy's points and applies its tariff. Outdated and retired members get nothing, nor
@@ -15,7 +15,7 @@ impl Settlement<'_> {
         let level = self.meta.level;
         let settled = self.meta.settled;
         // A policy may pay for `unknown`, which normally is the fault of the supers.
-        let is_away = move |member: &Member| level.has(Rule::UnpaidGoodbye) && member.is_excused_by_goodbye(settled);
+        let is_away = move |member: &Member| level.has(Feature::UnpaidGoodbye) && member.is_excused_by_goodbye(settled);
         let is_included = move |member: &Member| {
             member.hot.queue_state != QueueState::Outdated
                 && member.retirement().is_none()

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::round::Presence;
-use crate::{ChangeSubject, Effects, Points, Reply, RoundRecord, Rule, State};
+use crate::{ChangeSubject, Effects, Feature, Points, Reply, RoundRecord, State};
 
 /// The shortest pause that is a stop, in rounds.
 const STOP_ROUNDS: u64 = 6;
@@ -61,7 +61,7 @@ impl State {
     }
 
     pub(super) fn note_pay(&mut self, record: &RoundRecord) {
-        if !self.has(Rule::PayFlow) {
+        if !self.has(Feature::PayFlow) {
             return;
         }
         let mut usage = self.meta.policy_usage.unwrap_or_default();

@@ -25,8 +25,8 @@ use crate::round::blame::ExcuseKind;
 use crate::round::{Presence, Report, fact};
 use crate::settlement::guardrails;
 use crate::{
-    Answer, ClusterEvent, Digest, Effects, Meta, Mode, NodeId, Points, Rejection, Reply, RoundId, RoundRecord,
-    RowWrite, Rule, Settings, Settle, SlotDecision, SlotRecord, State, legacy,
+    Answer, ClusterEvent, Digest, Effects, Feature, Meta, Mode, NodeId, Points, Rejection, Reply, RoundId, RoundRecord,
+    RowWrite, Settings, Settle, SlotDecision, SlotRecord, State, legacy,
 };
 
 impl State {
@@ -44,7 +44,7 @@ impl State {
         settlement.judge(fx);
         settlement.pay(fx);
         if fx.mode != Mode::Simulated {
-            if !self.has(Rule::RoundExceptions) {
+            if !self.has(Feature::RoundExceptions) {
                 record.exceptions = None;
             }
             self.record_bans(Some(settle), fx);
@@ -71,7 +71,7 @@ impl State {
             self.activate_scheduled(slot, round.next(), fx);
         }
         self.activate_scheduled_settings(round.next(), fx);
-        let is_compared = self.has(Rule::HoldingsDigest) && fx.mode != Mode::Simulated;
+        let is_compared = self.has(Feature::HoldingsDigest) && fx.mode != Mode::Simulated;
         self.meta.holdings_digest = if is_compared { Some(self.holdings_digest()) } else { None };
 
         if fx.mode == Mode::Stored {
@@ -121,7 +121,7 @@ impl State {
     fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
         let members = self.queue.len();
         let (banned, left) = if fx.mode == Mode::Simulated { (0, 0) } else { self.count_outside_queue() };
-        let judged = !settle.report.guard_result.is_suspect() || self.has(Rule::RecoveryInSuspectRounds);
+        let judged = !settle.report.guard_result.is_suspect() || self.has(Feature::RecoveryInSuspectRounds);
         RoundRecord {
             round: settle.round,
             term: settle.term,
@@ -148,7 +148,7 @@ impl State {
             checks: None,
             failed_checks: None,
             banned: if banned > 0 { Some(banned) } else { None },
-            left: if left > 0 && self.has(Rule::LeftCount) { Some(left) } else { None },
+            left: if left > 0 && self.has(Feature::LeftCount) { Some(left) } else { None },
             facts: None,
         }
     }
@@ -227,7 +227,7 @@ impl State {
     /// Stores the resources that the policies needed. Skips a policy that returned no answer, and a reward policy that
     /// asked for no points.
     fn store_policy_usage(&mut self, settle: &Settle) {
-        if !self.has(Rule::PolicyUsage) {
+        if !self.has(Feature::PolicyUsage) {
             return;
         }
         let mut usage = self.meta.policy_usage.unwrap_or_default();
@@ -237,7 +237,7 @@ impl State {
             usage.members = columns.points.len() as u32;
             usage.points = u64::try_from(points).unwrap_or(u64::MAX);
             usage.reward_fuel = settle.reward.fuel;
-            usage.paying_policy = settle.reward.policy.filter(|_| self.has(Rule::PayingPolicy));
+            usage.paying_policy = settle.reward.policy.filter(|_| self.has(Feature::PayingPolicy));
         }
         if let Answer::Columns(_) = &settle.ban.answer {
             usage.ban_fuel = settle.ban.fuel;
@@ -354,7 +354,7 @@ impl<'a> Settlement<'a> {
                     Presence::Up => hot.absence,
                 };
             }
-            let leaves = if self.meta.level.has(Rule::Blame) {
+            let leaves = if self.meta.level.has(Feature::Blame) {
                 report.stored_excuse(at).is_some_and(|excuse| excuse.kind == ExcuseKind::Outage)
             } else {
                 legacy::presence::overrules_absence(report, at, hot)

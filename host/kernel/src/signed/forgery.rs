@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use super::Proof;
 use crate::base::envelope::{APPROVAL_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, TRANSFER_TYPE};
 use crate::base::limits::{FORGERIES, FORGERY_ALERT_MS};
-use crate::{ChangeLogEntry, ChangeSubject, Command, Digest, Effects, NodeId, Rejection, RoundId, Rule, State};
+use crate::{ChangeLogEntry, ChangeSubject, Command, Digest, Effects, Feature, NodeId, Rejection, RoundId, State};
 
 /// The forged commands of one super.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +64,7 @@ impl State {
     /// Checks that a signed request is what its author signed. Below feature level 5, supers of earlier releases cannot
     /// check that, so none does.
     pub(crate) fn authenticate(&mut self, command: &Command, fx: &mut Effects) -> Result<(), Rejection> {
-        let Some(evidence) = command.evidence().filter(|_| self.has(Rule::AuthorSignatures)) else { return Ok(()) };
+        let Some(evidence) = command.evidence().filter(|_| self.has(Feature::AuthorSignatures)) else { return Ok(()) };
         let Evidence { payload_type, proof, now_ms, key } = evidence;
         let mut derived = proof.and_then(|proof| proof.command(payload_type, &self.meta.cluster, now_ms, key).ok());
         if let (Some(derived), Some(via)) = (&mut derived, command.via()) {

@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::{Rejection, Reply, Rule, State};
+use crate::{Feature, Rejection, Reply, State};
 
 /// The age from which a daily backup is overdue, ms. The rule `PingwardBackupOld` has the same limit.
 pub const OVERDUE_MS: u64 = 26 * 3_600_000;
@@ -20,7 +20,7 @@ pub struct RecordBackup {
 
 impl State {
     pub(crate) fn record_backup(&mut self, backup: RecordBackup) -> Result<Reply, Rejection> {
-        self.require(Rule::BackupTime)?;
+        self.require(Feature::BackupTime)?;
         self.meta.last_backup_ms = Some(self.advance_time(backup.now_ms));
         Ok(Reply::Done)
     }

@@ -16,7 +16,7 @@ use crate::base::limits::{PERMIT_MS, PERMITS};
 use crate::members::admission::Invitation;
 use crate::operator::operate::Decision;
 use crate::records::validators::Validator;
-use crate::{AuthMethod, ChangeSubject, ClusterId, Digest, Effects, NodeId, Rejection, Reply, Rule, State};
+use crate::{AuthMethod, ChangeSubject, ClusterId, Digest, Effects, Feature, NodeId, Rejection, Reply, State};
 
 /// How long a super that a restore has kept may take to return, ms.
 const RETURN_MS: u64 = 7 * 24 * 3_600_000;
@@ -158,7 +158,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        if self.has(Rule::FileValidatorCheck) {
+        if self.has(Feature::FileValidatorCheck) {
             let Validator { node, name, address, .. } = validator.clone();
             self.check_listed(&Applicant { node, name, address, role: TrustedRole::Validator })?;
         }
@@ -191,7 +191,7 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<(), Rejection> {
-        self.require(Rule::ReturningNodes)?;
+        self.require(Feature::ReturningNodes)?;
         let digest = Digest::of(&return_secret(&self.meta.cluster, node));
         // The restoring machine's clock may be behind the cluster's time.
         self.issue_permit(

@@ -22,8 +22,8 @@ use crate::members::{Absence, QueueState};
 use crate::records::validators::Validators;
 use crate::round::{Presence, SeatRow};
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Genesis, LogIndex, MemberNumber, Rejection, Reply,
-    Restore, RoundId, RowWrite, Rule, Seat, State,
+    ChangeLogEntry, ChangeSubject, ClusterId, Digest, Effects, Feature, Genesis, LogIndex, MemberNumber, Rejection,
+    Reply, Restore, RoundId, RowWrite, Seat, State,
 };
 
 mod balances;
@@ -46,13 +46,13 @@ pub struct RestoreHistory {
     /// as joins.
     #[n(1)]
     pub returned: u32,
-    /// `None` once an admin has confirmed the restore, and after a restore before [`Rule::RestoreRecovery`].
+    /// `None` once an admin has confirmed the restore, and after a restore before [`Feature::RestoreRecovery`].
     #[n(2)]
     pub report: Option<RestoreReport>,
-    /// The members from this number on are not in the backup. `None` after a restore before [`Rule::RestoreRecovery`].
+    /// The members from this number on are not in the backup. `None` after a restore before [`Feature::RestoreRecovery`].
     #[n(3)]
     pub first_new_member: Option<MemberNumber>,
-    /// The report once it is confirmed; always `None` before [`Rule::WholeRestoreReport`].
+    /// The report once it is confirmed; always `None` before [`Feature::WholeRestoreReport`].
     #[n(4)]
     pub confirmed: Option<RestoreReport>,
 }
@@ -111,7 +111,7 @@ impl State {
         self.keep_restored_pool(fx);
         self.forget_passes(u8::MAX, fx);
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
-        let earlier_sets = if restore.level.has(Rule::RestoreHistory) {
+        let earlier_sets = if restore.level.has(Feature::RestoreHistory) {
             self.detach_members(fx);
             let mut ancestors = self.meta.restored.take().unwrap_or_default().ancestors;
             ancestors.push(before);
@@ -120,7 +120,7 @@ impl State {
             let report =
                 RestoreReport { backup_ms, restored_ms: now_ms, recovered_until_ms: None, findings: Vec::new() };
             let (report, first_new_member) =
-                (restore.level.has(Rule::RestoreRecovery)).then_some((report, self.meta.next_number)).unzip();
+                (restore.level.has(Feature::RestoreRecovery)).then_some((report, self.meta.next_number)).unzip();
             self.meta.restored =
                 Some(RestoreHistory { ancestors, returned: 0, report, first_new_member, confirmed: None });
             self.validators.newest_earlier_sets(before)
@@ -163,7 +163,7 @@ impl State {
         }
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
         self.forget_records(fx);
-        if restore.level.has(Rule::KeptRecords) {
+        if restore.level.has(Feature::KeptRecords) {
             self.validators.add_facts(record_facts);
         } else {
             self.validators.earlier = earlier_sets;

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use crate::base::limits::SEATS;
 use crate::round::SeatRow;
 use crate::{
-    ChangeLogEntry, ChangeSubject, Effects, NodeId, Rejection, Reply, RoundId, RowWrite, Rule, Seat, State, Super,
+    ChangeLogEntry, ChangeSubject, Effects, Feature, NodeId, Rejection, Reply, RoundId, RowWrite, Seat, State, Super,
     UpdateSupers,
 };
 
@@ -30,7 +30,7 @@ impl State {
         let (mut remaining, removed): (Vec<SeatRow>, Vec<SeatRow>) =
             seats.into_iter().partition(|row| roster.supers.iter().any(|new| new.node == row.holder.node));
         for row in &removed {
-            let reason = roster.reason.clone().filter(|_| self.has(Rule::SuperRemovalReason)).unwrap_or_default();
+            let reason = roster.reason.clone().filter(|_| self.has(Feature::SuperRemovalReason)).unwrap_or_default();
             let (subject, seat) =
                 (ChangeSubject::SuperRemoved(row.holder.display_name()), format!("seat {}", row.seat));
             fx.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });

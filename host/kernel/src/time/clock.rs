@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::{AdjustTime, ClockOffsets, offset_ms};
 use crate::base::limits::{CLOCK_AGREES_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
-use crate::{LogIndex, Meta, RoundId, Rule};
+use crate::{Feature, LogIndex, Meta, RoundId};
 
 /// A super that has not compared the clocks for this long is no longer the leader, µs.
 const COMPARISON_VALID_US: u64 = 10_000_000;
@@ -119,7 +119,7 @@ impl Clock {
         let offset = offset_ms(now_ms, majority_ms);
         self.compared_us = Some(now_us);
 
-        let has_corrections = meta.level.has(Rule::TimeCorrections);
+        let has_corrections = meta.level.has(Feature::TimeCorrections);
         let unconfirmed_ms = meta.stamp_ms.saturating_sub(meta.confirmed_ms());
         let may_return = unconfirmed_ms > 0 && offset.unsigned_abs() <= unconfirmed_ms.saturating_add(CLOCK_OFF_MS);
         let is_followed = offset > 0 || !is_off(offset) || may_return;

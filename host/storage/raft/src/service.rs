@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use kernel::{NodeId, Rule};
+use kernel::{Feature, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
@@ -78,7 +78,9 @@ impl RaftService {
         let admitted = match known {
             Some(replica) => replica.key == caller.0,
             // A release that names no incarnation cannot be in a group that has this rule.
-            None if route.incarnation == 0 && self.inner.view.read(|state| state.has(Rule::RaftIncarnation)) => false,
+            None if route.incarnation == 0 && self.inner.view.read(|state| state.has(Feature::RaftIncarnation)) => {
+                false
+            }
             None => self.inner.roster.admits(&caller.0),
         };
         if let Some(why) = core.introducer.progress.exclusion() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kernel::policies::decide::Slot;
 use kernel::records::usage::UsageKey;
-use kernel::{ClusterId, Command, Digest, Entry, FeatureLevel, LogIndex, Meta, NodeId, RowWrite, Rule};
+use kernel::{ClusterId, Command, Digest, Entry, Feature, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
 use redb::{Database, Durability, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -87,7 +87,7 @@ impl Store {
         let mut bytes = file_format::history_size(&transaction)?;
         let packer = &mut *self.packer.lock();
         let (meta, replacements) = (metas(writes).next(), replaced_key::among(writes));
-        if let Some(meta) = meta.filter(|meta| meta.level.has(Rule::DeletedRowsInHistory)) {
+        if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::DeletedRowsInHistory)) {
             bytes.statements.get_or_insert(0);
             deleted::move_to_history(&transaction, writes, &replacements, meta.applied, &mut bytes)?;
         }
@@ -107,7 +107,7 @@ impl Store {
                 None => audit_rows += write_history_row(&transaction, packer, level, write, &mut bytes)?,
             }
         }
-        if let Some(meta) = meta.filter(|meta| meta.level.has(Rule::EarningsHistory)) {
+        if let Some(meta) = meta.filter(|meta| meta.level.has(Feature::EarningsHistory)) {
             restore::write_if_among(&transaction, entries, meta)?;
             past_owner::write_start_if_among(&transaction, entries, metas(writes))?;
             subtotal::catch_up(&transaction, packer, writes, &mut bytes.span)?;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kernel::members::outages::{OutageKind, OutageRow};
 use kernel::round::facts::Condition;
-use kernel::{LogIndex, MemberNumber, Outcome, RoundId, RowWrite, Rule};
+use kernel::{Feature, LogIndex, MemberNumber, Outcome, RoundId, RowWrite};
 
 use crate::world::World;
 
@@ -35,7 +35,7 @@ pub(super) struct Truth {
 impl World {
     pub(super) fn check_outage(&mut self, at: usize, round: RoundId, truth: Truth) {
         let (node, state) = (self.node_of(at), &self.oracle.state);
-        let Some(member) = state.members.get(&node).filter(|_| state.has(Rule::Outages)) else { return };
+        let Some(member) = state.members.get(&node).filter(|_| state.has(Feature::Outages)) else { return };
         let known = self.oracle.outages.0.entry(member.profile.number).or_default();
         let lasting = member.lasting_outage();
         let begun = lasting.filter(|outage| outage.round == round);

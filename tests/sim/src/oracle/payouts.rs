@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kernel::members::Member;
 use kernel::members::owner::{OwnerAction, OwnerRequest};
 use kernel::points::payout::{Payout, PayoutRow};
-use kernel::{Command, NodeId, Operation, Outcome, Reply, RowWrite, Rule};
+use kernel::{Command, Feature, NodeId, Operation, Outcome, Reply, RowWrite};
 
 use crate::payouts::PERIOD_US;
 use crate::world::World;
@@ -92,7 +92,7 @@ impl World {
         for (node, address) in &oracle.payouts.addresses {
             // No two followers share an address.
             let has_left = oracle.state.members.get(node).is_some_and(|member| member.hot.queue_state.is_out());
-            let minimum = if has_left && oracle.state.has(Rule::MinimumPerAddress) { 0 } else { minimum as i64 };
+            let minimum = if has_left && oracle.state.has(Feature::MinimumPerAddress) { 0 } else { minimum as i64 };
             let points = oracle.ledger.take_earned(*node, minimum);
             expected.extend((points > 0).then_some((*node, address.as_str(), points)));
             oracle.payouts.points += points;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
 use kernel::checks::service::Host;
 use kernel::round::{OpenRound, Presence};
-use kernel::{Digest, NodeId, RoundId, RoundRecord, Rule, Settle};
+use kernel::{Digest, Feature, NodeId, RoundId, RoundRecord, Settle};
 
 use crate::raft::Id;
 use crate::world::World;
@@ -138,7 +138,7 @@ impl World {
         if is_old {
             self.count("rounds with an old pool");
         }
-        if is_old != pooled.values().any(|is_old| *is_old) && self.oracle.state.has(Rule::OldPoolPlaces) {
+        if is_old != pooled.values().any(|is_old| *is_old) && self.oracle.state.has(Feature::OldPoolPlaces) {
             let violation =
                 format!("after round {round}, the pool (old: {is_old}) contradicts its entries: {pooled:?}");
             self.oracle.report_violation(violation);

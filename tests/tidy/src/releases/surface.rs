@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::read;
 use crate::root;
 
-pub const RULES: &str = "rules.txt";
+pub const FEATURES: &str = "rules.txt";
 
 /// The lines of each file of a release, by the file's name.
 pub type Surface = BTreeMap<String, Vec<String>>;
@@ -18,7 +18,7 @@ pub struct Sources {
     pub commands: String,
     pub api: Value,
     pub settings_page: String,
-    pub rules: String,
+    pub features: String,
 }
 
 impl Sources {
@@ -28,7 +28,7 @@ impl Sources {
             commands: text("cli/snapshots/commands.txt") + &text("follower-cli/snapshots/commands.txt"),
             api: serde_json::from_str(&text("http/rest/assets/openapi.json")).unwrap(),
             settings_page: text("docs/settings.md"),
-            rules: text("kernel/src/machine/features/rules.rs"),
+            features: text("kernel/src/machine/features/table.rs"),
         }
     }
 
@@ -38,7 +38,7 @@ impl Sources {
             ("routes.txt".into(), routes(&self.api)),
             ("fields.txt".into(), fields(&self.api)),
             ("keys.txt".into(), keys(&self.settings_page)),
-            (RULES.into(), rules(&self.rules)),
+            (FEATURES.into(), features(&self.features)),
         ])
     }
 }
@@ -120,14 +120,14 @@ fn keys(settings_page: &str) -> Vec<String> {
     lines
 }
 
-/// Each rule after its level, in the order of the table.
-fn rules(source: &str) -> Vec<String> {
-    let table = source.lines().skip_while(|line| *line != "rules! {").skip(1).take_while(|line| *line != "}");
+/// Each feature after its level, in the order of the table.
+fn features(source: &str) -> Vec<String> {
+    let table = source.lines().skip_while(|line| *line != "features! {").skip(1).take_while(|line| *line != "}");
     let rows = table.map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//"));
-    let rule = |row: &str| {
+    let feature = |row: &str| {
         let parts = row.strip_suffix(',').and_then(|row| row.split_once(" = "));
-        let (name, level) = parts.unwrap_or_else(|| panic!("rules.rs: write `{row}` as `Name = LEVEL,`"));
+        let (name, level) = parts.unwrap_or_else(|| panic!("table.rs: write `{row}` as `Name = LEVEL,`"));
         format!("{level} {name}")
     };
-    rows.map(rule).collect()
+    rows.map(feature).collect()
 }

@@ -20,10 +20,10 @@ fn remove(object: &mut Value, name: &str) {
     object.as_object_mut().unwrap().remove(name).unwrap();
 }
 
-fn add_rule(sources: &mut Sources, level: u32) {
-    let (head, table) = sources.rules.split_once("\nrules! {\n").unwrap();
+fn add_feature(sources: &mut Sources, level: u32) {
+    let (head, table) = sources.features.split_once("\nfeatures! {\n").unwrap();
     let table = table.replacen("\n}\n", &format!("\n    /// New.\n    Added = {level},\n}}\n"), 1);
-    sources.rules = format!("{head}\nrules! {{\n{table}");
+    sources.features = format!("{head}\nfeatures! {{\n{table}");
 }
 
 #[test]
@@ -59,21 +59,23 @@ fn a_renamed_key_is_a_breach() {
 }
 
 #[test]
-fn a_frozen_level_neither_gains_nor_loses_a_rule() {
-    assert_breach("level 8 has changed", |sources| add_rule(sources, 8));
-    assert_breach("`8 PageLink` is gone", |sources| sources.rules = sources.rules.replace("    PageLink = 8,\n", ""));
+fn a_frozen_level_neither_gains_nor_loses_a_feature() {
+    assert_breach("level 8 has changed", |sources| add_feature(sources, 8));
+    assert_breach("`8 PageLink` is gone", |sources| {
+        sources.features = sources.features.replace("    PageLink = 8,\n", "")
+    });
 }
 
 #[test]
 fn additions_are_allowed_but_only_one_open_level() {
     let open_level = levels(frozen_releases().values().last().unwrap()).keys().last().unwrap() + 1;
     let found = breaches_after(|sources| {
-        add_rule(sources, open_level);
+        add_feature(sources, open_level);
         sources.commands.push_str("pingward added\n");
         sources.api["components"]["schemas"]["Submitted"]["properties"]["added"] = json!({ "type": "string" });
     });
     assert_eq!(found, "");
-    assert_breach("only one level can be open", |sources| add_rule(sources, open_level + 1));
+    assert_breach("only one level can be open", |sources| add_feature(sources, open_level + 1));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::members::admission::ADMISSION_NAMES;
-use kernel::{FeatureLevel, Rule, Settings};
+use kernel::{Feature, FeatureLevel, Settings};
 
 use super::change::diff_lines;
 use super::units::{SettingValue, rounds_for};
@@ -104,11 +104,12 @@ impl Set {
 
 /// Refuses a key that not all supers know. A super of an earlier release would only answer that it does not exist.
 async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
-    let Some(key) = Settings::KEYS.iter().find(|key| key.name == name && key.rule() != Rule::Original) else {
+    let Some(key) = Settings::KEYS.iter().find(|key| key.name == name && key.feature() != Feature::Original) else {
         return Ok(());
     };
     let status = api.read::<Status>("/v1/status").await.ok();
-    if status.and_then(|status| status.group).is_some_and(|group| !FeatureLevel(group.feature_level).has(key.rule())) {
+    if status.and_then(|status| status.group).is_some_and(|group| !FeatureLevel(group.feature_level).has(key.feature()))
+    {
         let message = format!("{name} cannot be set while a super runs an older release");
         return Err(Failure::new(message, "update all supers, then retry after the next round"));
     }

@@ -6,7 +6,7 @@ use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
-use kernel::{NodeId, Rule, State};
+use kernel::{Feature, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -156,7 +156,7 @@ impl ObjectionView {
             status: objection.status().name().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
-            number: state.has(Rule::NumberedObjections).then(|| objection.number()),
+            number: state.has(Feature::NumberedObjections).then(|| objection.number()),
             contested_standing: contested.map(|contested| contested.standing.name().into()),
             contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
             contested_until_round: objection.ban_until.map(|until| until.0),

@@ -228,7 +228,7 @@ pub struct BackupStatus {
 impl BackupStatus {
     /// `None` if the cluster records no backups.
     pub fn of(state: &State, now_ms: u64) -> Option<Self> {
-        state.has(kernel::Rule::BackupTime).then(|| Self { age_ms: state.backup_age_ms(now_ms) })
+        state.has(kernel::Feature::BackupTime).then(|| Self { age_ms: state.backup_age_ms(now_ms) })
     }
 }
 

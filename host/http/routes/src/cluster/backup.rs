@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use kernel::supers::backup::RecordBackup;
-use kernel::{Command, LogIndex, Rule};
+use kernel::{Command, Feature, LogIndex};
 use rest::capacity::blocking;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::store_failed;
@@ -79,7 +79,7 @@ pub async fn report(
     State(app): State<App>,
     JsonBody(body): JsonBody<StoredBackup>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require(Rule::BackupTime).await?;
+    app.require(Feature::BackupTime).await?;
     let now_ms = app.part.group.now_ms();
     let (cluster, age_ms) = app.peek(move |state| (state.meta.cluster.clone(), state.backup_age_ms(now_ms))).await?;
     if body.cluster != cluster.to_string() {

@@ -7,7 +7,7 @@ use api::view::{CheckView, MemberChecks, NodeChecked, StateView, non_empty};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::checks::report::CheckedRound;
-use kernel::{NodeId, Rule, State as Cluster};
+use kernel::{Feature, NodeId, State as Cluster};
 use supernode::checks::spot::SpotError;
 
 use super::no_member;
@@ -28,7 +28,7 @@ pub async fn check_node(
     State(app): State<App>,
     PathParam(node): PathParam<NodeId>,
 ) -> Result<ChangeResponse<NodeChecked>, Problem> {
-    app.require(Rule::SpotChecks).await?;
+    app.require(Feature::SpotChecks).await?;
     app.await_linearizable().await?;
     app.peek(move |state| if state.members.contains_key(&node) { Ok(()) } else { Err(no_member(&node, state)) })
         .await??;

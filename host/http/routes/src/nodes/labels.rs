@@ -11,7 +11,7 @@ use kernel::members::Member;
 use kernel::members::labels::table::LabelRow;
 use kernel::members::labels::{LABELS, LabelFilter};
 use kernel::members::list::is_member_name;
-use kernel::{NodeId, Operation, Reply, Rule};
+use kernel::{Feature, NodeId, Operation, Reply};
 use rest::input::JsonBody;
 use serde::Deserialize;
 
@@ -75,7 +75,7 @@ pub async fn set_label_table(
     State(app): State<App>,
     JsonBody(body): JsonBody<LabelTableBody, TABLE_BYTES>,
 ) -> Result<ChangeResponse<LabelsSet>, Problem> {
-    app.require(Rule::Quantities).await?;
+    app.require(Feature::Quantities).await?;
     let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
     // The copy is cheap, and the plan then holds no lock.
     let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;

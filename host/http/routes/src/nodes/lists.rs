@@ -11,7 +11,7 @@ use kernel::base::format::{exact_duration, pluralize};
 use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
-use kernel::{NodeId, Operation, Reply, Rule};
+use kernel::{Feature, NodeId, Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 
 use crate::App;
@@ -50,7 +50,7 @@ pub async fn sync_list(
     PathParam(list): PathParam<String>,
     JsonBody(body): JsonBody<SyncListBody, LIST_BYTES>,
 ) -> Result<ChangeResponse<ListSynced>, Problem> {
-    app.require(Rule::Lists).await?;
+    app.require(Feature::Lists).await?;
     let request = (list.clone(), body.clone());
     let change = PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, request).await?;
     let sync = Arc::new(SyncRequest { list, body, change });

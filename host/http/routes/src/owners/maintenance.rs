@@ -7,7 +7,7 @@ use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMainten
 use axum::extract::{Request, State};
 use kernel::State as Cluster;
 use kernel::members::Member;
-use kernel::{NodeId, Rule};
+use kernel::{Feature, NodeId};
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
@@ -58,7 +58,7 @@ pub async fn of_node(
     let now_ms = app.part.group.now_ms();
     let read = move |state: &Cluster| {
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-        let view = state.has(Rule::OwnerRequests).then(|| MaintenanceView::of(&node, member, now_ms, state));
+        let view = state.has(Feature::OwnerRequests).then(|| MaintenanceView::of(&node, member, now_ms, state));
         view.ok_or_else(|| Problem::of(Code::Unsupported))
     };
     app.read(app.await_freshness(query.level()).await?, read).await?.transpose()

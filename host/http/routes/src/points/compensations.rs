@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::limits::REASON_BYTES;
 use kernel::points::compensate::CompensationPreview;
-use kernel::{Compensation, Digest, Operation, Points, Rejection, RoundId, Rule};
+use kernel::{Compensation, Digest, Feature, Operation, Points, Rejection, RoundId};
 use rest::input::{COMPENSATION_BYTES, JsonBody};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -73,7 +73,7 @@ pub async fn compensate(
     // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
     let key = body.key;
     let find_key = move |state: &Cluster| {
-        (key.filter(|_| state.has(Rule::CompensationKeys)).map(|key| state.compensation_key(&lines, &key)), lines)
+        (key.filter(|_| state.has(Feature::CompensationKeys)).map(|key| state.compensation_key(&lines, &key)), lines)
     };
     let (content_key, lines) =
         app.read_limited(app.await_linearizable().await?, &app.capacity.lists, find_key).await?.body;

@@ -6,7 +6,7 @@ use api::problem::{Code, Problem};
 use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::{NodeId, RoundId, Rule};
+use kernel::{Feature, NodeId, RoundId};
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -102,7 +102,7 @@ fn none_sealed(state: &Cluster) -> Problem {
 fn off_reason(state: &Cluster) -> (&'static str, &'static str) {
     if state.validators.set.is_empty() {
         ("it has no validators", "an operator adds them with `pingward validators add`")
-    } else if state.has(Rule::Statements) {
+    } else if state.has(Feature::Statements) {
         ("statements.rounds is 0", "an operator changes that with `pingward cluster set statements.rounds 360`")
     } else {
         ("not all supers support them", "upgrade all supers to release 0.4.0 or later")

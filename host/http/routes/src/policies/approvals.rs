@@ -11,7 +11,7 @@ use kernel::State as Cluster;
 use kernel::policies::approval::Approval;
 use kernel::policies::decide::Slot;
 use kernel::signed::Proof;
-use kernel::{Command, Digest, NodeId, Operation, Rejection, Rule};
+use kernel::{Command, Digest, Feature, NodeId, Operation, Rejection};
 use rest::access::Caller;
 use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery, body, parse_object};
 use store::Store;
@@ -102,7 +102,7 @@ pub async fn set_approvers(
     let SetApprovers { envelope, reason } = body.map_err(|detail| Problem::new(Code::BadEnvelope, detail))?;
     let (proof, (list, _)) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
     if list.scopes.is_some() {
-        app.require(Rule::ChangeApprovals).await?;
+        app.require(Feature::ChangeApprovals).await?;
     }
     apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
         if problem.code != Code::NotApproved {

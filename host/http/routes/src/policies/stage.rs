@@ -116,7 +116,7 @@ async fn stage_policy(
     config: &str,
     by: &OperatorAuth,
 ) -> Result<StagedView, Problem> {
-    app.require(slot.rule()).await?;
+    app.require(slot.feature()).await?;
     let staged = app.part.policies.stage_candidate(slot, component, config, by.method(), Some(by.author())).await?;
     let staged = staged.map_err(|findings| not_admitted(&findings))?;
     let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;

@@ -12,7 +12,7 @@ use crate::checks::pool::PoolPlace;
 use crate::checks::spot::SpotCheck;
 use crate::members::{Member, Profile, QueueState};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Ip, NodeId, Rejection, Reply, RoundId, Rule, State, legacy};
+use crate::{ChangeSubject, Effects, Feature, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
 
 /// The stored data of a member's service.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -163,7 +163,7 @@ impl State {
         endpoint.check().map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
         // One server can be several members, each with its own path.
         let conflicts = |own: &Endpoint| {
-            if self.has(Rule::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
+            if self.has(Feature::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
         };
         let place = endpoint.place();
         let has_it = |member: &Member| {
@@ -219,6 +219,6 @@ impl State {
             matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
                 && member.profile.declared_service() != service.as_ref()
         };
-        self.has(Rule::Checks) && self.members.get(node).is_some_and(is_missing)
+        self.has(Feature::Checks) && self.members.get(node).is_some_and(is_missing)
     }
 }

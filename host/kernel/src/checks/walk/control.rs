@@ -10,7 +10,7 @@ use crate::checks::result::{CheckResult, HostReason, Verdict};
 use crate::checks::service::{Endpoint, Host};
 use crate::members::Member;
 use crate::round::link::{AttemptId, Doubts, LinkTest, Path, PathState, Silence};
-use crate::{Ip, NodeId, Rule, State};
+use crate::{Feature, Ip, NodeId, State};
 
 /// A control to carry out now: a fresh lookup if the endpoint has a name, and otherwise the cheapest exchange that gets
 /// an answer. A refusal is one.
@@ -96,7 +96,7 @@ pub(crate) struct Controls {
 impl Controls {
     pub(crate) fn of(state: &State, queue: &[NodeId]) -> Self {
         let mut controls = Self::default();
-        if !state.has(Rule::LinkDoubts) {
+        if !state.has(Feature::LinkDoubts) {
             return controls;
         }
         for (position, node) in (0..).zip(queue) {

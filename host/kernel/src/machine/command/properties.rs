@@ -2,7 +2,7 @@
 
 use super::{Author, Command, Operate, Operation};
 use crate::operator::properties::InDispute;
-use crate::{NodeId, Rule};
+use crate::{Feature, NodeId};
 
 impl Command {
     /// Its name in logs and counters.
@@ -42,22 +42,22 @@ impl Command {
         }
     }
 
-    /// The newest rule that the cluster must have before a super proposes it. A super of an earlier release could
+    /// The newest feature that the cluster must have before a super proposes it. A super of an earlier release could
     /// not decode the command, or would apply it differently.
-    pub fn rule(&self) -> Rule {
+    pub fn feature(&self) -> Feature {
         match self {
-            Self::Operate(operate) => operate.operation.rule(),
-            Self::OperateIf(conditional) => conditional.operate.operation.rule(),
-            Self::OperateOnce(once) => once.operate.operation.rule().max(Rule::IdempotencyKeys),
-            Self::Owner(request) => request.action.rule(),
-            Self::Stage(stage) => stage.slot.rule().max(stage.description.rule()),
-            Self::SealStatement(_) => Rule::Statements,
-            Self::Approve(approval) => approval.rule(),
-            Self::AdjustTime(_) => Rule::TimeCorrections,
-            Self::SpotChecks(_) => Rule::SpotChecks,
-            Self::RecordBackup(_) => Rule::BackupTime,
-            Self::RenewAttempt(_) => Rule::AttemptRenewal,
-            Self::AddRecordFacts(_) => Rule::KeptRecords,
+            Self::Operate(operate) => operate.operation.feature(),
+            Self::OperateIf(conditional) => conditional.operate.operation.feature(),
+            Self::OperateOnce(once) => once.operate.operation.feature().max(Feature::IdempotencyKeys),
+            Self::Owner(request) => request.action.feature(),
+            Self::Stage(stage) => stage.slot.feature().max(stage.description.feature()),
+            Self::SealStatement(_) => Feature::Statements,
+            Self::Approve(approval) => approval.feature(),
+            Self::AdjustTime(_) => Feature::TimeCorrections,
+            Self::SpotChecks(_) => Feature::SpotChecks,
+            Self::RecordBackup(_) => Feature::BackupTime,
+            Self::RenewAttempt(_) => Feature::AttemptRenewal,
+            Self::AddRecordFacts(_) => Feature::KeptRecords,
             Self::CreateCluster(_)
             | Self::StartTerm(_)
             | Self::Join(_)
@@ -76,7 +76,7 @@ impl Command {
             | Self::Evidence(_)
             | Self::ValidatorConnected(_)
             | Self::PolicyReadiness(_)
-            | Self::RaiseLevel(_) => Rule::Original,
+            | Self::RaiseLevel(_) => Feature::Original,
         }
     }
 

@@ -70,7 +70,7 @@ pub struct RoundRecord {
     #[n(17)]
     pub reasons: Vec<u16>,
     /// The members to which an answer of a policy did not apply as it was. A member can have several entries. `None` if
-    /// there are none, and always before [`Rule::RoundExceptions`](crate::Rule::RoundExceptions).
+    /// there are none, and always before [`Feature::RoundExceptions`](crate::Feature::RoundExceptions).
     #[n(18)]
     pub exceptions: Option<Vec<(MemberNumber, Exception)>>,
     /// `None` if checks were off.

@@ -6,22 +6,22 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{SettingKey, Settings};
-use crate::Rule;
+use crate::Feature;
 
 /// Position of `accept_versions`, which is the last one.
 const VERSIONS_POSITION: u64 = 100;
 
 impl SettingKey {
-    /// The rule that introduced the key.
-    pub const fn rule(&self) -> Rule {
+    /// The feature that introduced the key.
+    pub const fn feature(&self) -> Feature {
         match self.position {
-            0..=50 => Rule::Original,
-            51 => Rule::Statements,
-            52..=53 => Rule::Reliability,
-            54 => Rule::OwnerRequests,
-            55..=56 => Rule::Checks,
-            57 => Rule::Admission,
-            _ => Rule::PayoutAddressSettings,
+            0..=50 => Feature::Original,
+            51 => Feature::Statements,
+            52..=53 => Feature::Reliability,
+            54 => Feature::OwnerRequests,
+            55..=56 => Feature::Checks,
+            57 => Feature::Admission,
+            _ => Feature::PayoutAddressSettings,
         }
     }
 
@@ -35,7 +35,7 @@ impl<C> Encode<C> for Settings {
         e.array(VERSIONS_POSITION + 1)?;
         for position in 0..VERSIONS_POSITION {
             e.encode(SettingKey::at(position).and_then(|key| {
-                self.number(key.name).filter(|value| key.rule() == Rule::Original || *value != key.default)
+                self.number(key.name).filter(|value| key.feature() == Feature::Original || *value != key.default)
             }))?;
         }
         e.encode(&self.accept_versions)?.ok()

@@ -96,7 +96,7 @@ pub struct Meta {
     /// Joins since the last settlement by network group: the index of the group and the number of its joins.
     #[n(21)]
     pub group_joins: Vec<(u32, u32)>,
-    /// Settings as last read from the config file before `Rule::ConfigFileReports`.
+    /// Settings as last read from the config file before `Feature::ConfigFileReports`.
     #[n(22)]
     pub file_settings: Vec<(String, String)>,
     /// The reward policy that set the tariff; `None` = the default tariff applies.
@@ -132,10 +132,10 @@ pub struct Meta {
     #[n(32)]
     pub versions_next: Option<(RoundId, VersionRange)>,
     /// The super whose config file `file_settings` and each slot's `file_policy` come from. `None` = unknown; the next
-    /// file that is read then changes nothing. Not used before `Rule::ConfigFileOwner`.
+    /// file that is read then changes nothing. Not used before `Feature::ConfigFileOwner`.
     #[n(33)]
     pub file_owner: Option<NodeId>,
-    /// `None` until a super reports its config file, as always before `Rule::ConfigFileReports`.
+    /// `None` until a super reports its config file, as always before `Feature::ConfigFileReports`.
     #[n(53)]
     pub config_files: Option<ConfigFiles>,
     /// Resources that the policies last needed.
@@ -145,16 +145,16 @@ pub struct Meta {
     /// [`divergence`](crate::machine::divergence).
     #[n(35)]
     pub holdings_digest: Option<Digest>,
-    /// The latest sealed statement. Not used before `Rule::Statements`.
+    /// The latest sealed statement. Not used before `Feature::Statements`.
     #[n(36)]
     pub statement: Option<StatementLink>,
-    /// The trusted rounds of the last month; `None` before the first settlement with `Rule::Reliability`.
+    /// The trusted rounds of the last month; `None` before the first settlement with `Feature::Reliability`.
     #[n(37)]
     pub calendar: Option<Calendar>,
-    /// The permits of join tokens; `None` if there are none, as always before `Rule::Permits`.
+    /// The permits of join tokens; `None` if there are none, as always before `Feature::Permits`.
     #[n(38)]
     pub permits: Option<Vec<Permit>>,
-    /// `None` until the time is first corrected, as always before `Rule::TimeCorrections`.
+    /// `None` until the time is first corrected, as always before `Feature::TimeCorrections`.
     #[n(39)]
     pub time: Option<TimeCorrections>,
     /// The named operators, in order of name; `None` if there are none.
@@ -163,7 +163,7 @@ pub struct Meta {
     /// `None` until policies first need approval.
     #[n(41)]
     pub approvers: Option<Approvers>,
-    /// The changes that wait for approvals, oldest first; `None` if there are none, as always before `Rule::ChangeApprovals`.
+    /// The changes that wait for approvals, oldest first; `None` if there are none, as always before `Feature::ChangeApprovals`.
     #[n(49)]
     pub change_requests: Option<Vec<ChangeRequest>>,
     /// The keys of members that are replaced at the next settlement, each with its successor; `None` if there are none.
@@ -172,17 +172,17 @@ pub struct Meta {
     /// The supers that have proposed forged commands, the latest first; `None` if none has.
     #[n(43)]
     pub forgeries: Option<Vec<Forgery>>,
-    /// `None` until a service passes its check, as always before `Rule::PoolPlaces`.
+    /// `None` until a service passes its check, as always before `Feature::PoolPlaces`.
     #[n(44)]
     pub pool_renewal: Option<Renewal>,
     /// Log index of the last compensation or return of a payout, which ends the previews of payouts. Always `None` before
-    /// `Rule::PayoutDigest`.
+    /// `Feature::PayoutDigest`.
     #[n(47)]
     pub last_credit: Option<LogIndex>,
-    /// `None` until a service passes its check, as always before `Rule::OwnFailures`.
+    /// `None` until a service passes its check, as always before `Feature::OwnFailures`.
     #[n(50)]
     pub usual_times: Option<Vec<UsualTimes>>,
-    /// `None` while the first page has no text, as always before `Rule::PageTexts`.
+    /// `None` while the first page has no text, as always before `Feature::PageTexts`.
     #[n(51)]
     pub page: Option<Page>,
     /// The clock that measures the members' time [`away`](crate::members::away), ms.

@@ -18,7 +18,7 @@ use crate::base::limits::{LIST_CHANGE_ROWS, SYNC_ROWS};
 use crate::members::{Absence, Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::points::receipts::content_digest;
-use crate::{ChangeSubject, ClusterEvent, Digest, Effects, NodeId, Operation, Rejection, Reply, Rule, State};
+use crate::{ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, Operation, Rejection, Reply, State};
 
 /// See [`Operation::SyncList`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +64,7 @@ impl State {
         if plan.changes.is_empty() {
             return Vec::new();
         }
-        if !self.has(Rule::AtomicPlans) {
+        if !self.has(Feature::AtomicPlans) {
             return plan.parts().into_iter().map(|part| Operation::ChangeList(Box::new(part))).collect();
         }
         let change = ListChange::of(&plan.list, &plan.changes);

@@ -17,7 +17,7 @@ use crate::checks::service::{Endpoint, EndpointKey};
 use crate::members::admission::AdmissionError;
 use crate::members::{Member, QueueState};
 use crate::points::receipts::content_digest;
-use crate::{NodeId, Rejection, Rule, State, is_name};
+use crate::{Feature, NodeId, Rejection, State, is_name};
 
 /// A sync that drops more than the list's members divided by this is probably a mistake.
 const SHRINK_DIVISOR: usize = 5;
@@ -176,7 +176,7 @@ impl<'a> Neighbours<'a> {
     fn claim_covers(&self, member: &Member, wanted: &Endpoint) -> bool {
         let Some(old) = member.profile.approved_endpoint().map(Endpoint::place) else { return false };
         let new = wanted.place();
-        if self.state.has(Rule::ClaimCoversServer) {
+        if self.state.has(Feature::ClaimCoversServer) {
             old.split('/').next() == new.split('/').next()
         } else {
             old == new

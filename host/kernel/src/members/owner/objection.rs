@@ -12,7 +12,8 @@ use crate::machine::texts::check_public_reason;
 use crate::members::Member;
 use crate::operator::operate::Decision;
 use crate::{
-    ChangeSubject, ClusterEvent, Effects, FeatureLevel, Meta, NodeId, Rejection, Reply, RoundId, Rule, Standing, State,
+    ChangeSubject, ClusterEvent, Effects, Feature, FeatureLevel, Meta, NodeId, Rejection, Reply, RoundId, Standing,
+    State,
 };
 
 /// An objection. It changes no standing.
@@ -171,7 +172,7 @@ impl Member {
 
     /// Whether the cluster would take an objection of the member's owner now.
     pub fn may_object(&self, meta: &Meta) -> bool {
-        let is_possible = meta.level.has(Rule::OwnerRequests) && self.retirement().is_none();
+        let is_possible = meta.level.has(Feature::OwnerRequests) && self.retirement().is_none();
         is_possible && self.new_objection("any reason", meta, meta.stamp_ms).is_ok()
     }
 
@@ -182,7 +183,7 @@ impl Member {
             return Err(Rejection::Objection(ObjectionError::NotExcluded));
         }
         let (ban_until, is_numbered) =
-            (self.ban(meta.settled).map(|ban| ban.until), meta.level.has(Rule::NumberedObjections));
+            (self.ban(meta.settled).map(|ban| ban.until), meta.level.has(Feature::NumberedObjections));
         if let Some(last) = self.objection() {
             let is_new_decision = if is_numbered {
                 self.is_superseded(last)
@@ -243,7 +244,7 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         check_reason(reason, self.meta.level)?;
-        let is_numbered = self.has(Rule::NumberedObjections);
+        let is_numbered = self.has(Feature::NumberedObjections);
         let member = self.members.get_mut(&node).ok_or(Rejection::UnknownNode)?;
         let answer = ObjectionAnswer { time_ms: decision.now_ms, accepted, reason: reason.into() };
         let objection = member.objection_to_answer(number.filter(|_| is_numbered), &answer);

@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use crate::{Effects, LogIndex, MemberNumber, NodeId, RowWrite, Rule, State};
+use crate::{Effects, Feature, LogIndex, MemberNumber, NodeId, RowWrite, State};
 
 /// An owner key has lost a member, which got another owner or was removed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -30,7 +30,7 @@ pub struct PastOwner {
 impl State {
     /// Records a member's owner key in history. Call it before the member loses that owner.
     pub(crate) fn end_ownership(&self, node: NodeId, fx: &mut Effects) {
-        if self.has(Rule::PastOwners)
+        if self.has(Feature::PastOwners)
             && let Some(member) = self.members.get(&node)
             && let Some(owner) = member.owner_key()
         {

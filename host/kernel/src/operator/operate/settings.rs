@@ -5,7 +5,7 @@ use alloc::string::ToString;
 use super::Decision;
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::{
-    ChangeLogEntry, ChangeSubject, Effects, Rejection, Reply, RoundId, Rule, SettingChange, SettingError, Settings,
+    ChangeLogEntry, ChangeSubject, Effects, Feature, Rejection, Reply, RoundId, SettingChange, SettingError, Settings,
     State, VersionRange,
 };
 
@@ -29,13 +29,13 @@ impl State {
         for change in changes {
             // A super of an earlier release refuses a key that it does not know, so all others must refuse it too.
             let key = Settings::KEYS.iter().find(|key| key.name == change.key);
-            if key.is_some_and(|key| !self.has(key.rule())) && self.only_super().is_none() {
+            if key.is_some_and(|key| !self.has(key.feature())) && self.only_super().is_none() {
                 let text = "not all supers know this setting; upgrade them first".into();
                 return Err(refused(&change.key, SettingError::Conflict { text }));
             }
             next.set_unchecked(&change.key, &change.value).map_err(|error| refused(&change.key, error))?;
         }
-        if self.has(Rule::FittedPeriods) {
+        if self.has(Feature::FittedPeriods) {
             let is_named = |key: &str| changes.iter().any(|change| change.key == key) || self.is_set_in_a_file(key);
             next.fit_periods(&self.latest_settings(), is_named);
         }
@@ -61,7 +61,7 @@ impl State {
         }
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
         if next == before {
-            let scheduled = self.scheduled_round(changes).filter(|_| self.has(Rule::IdempotentOperations));
+            let scheduled = self.scheduled_round(changes).filter(|_| self.has(Feature::IdempotentOperations));
             return Ok(Reply::From {
                 round: scheduled.unwrap_or(self.meta.settled.next()),
                 memory_empty: 0,
@@ -69,7 +69,7 @@ impl State {
             });
         }
         // At feature level 0, accepted versions always change at once.
-        if !self.has(Rule::VersionNotice) {
+        if !self.has(Feature::VersionNotice) {
             self.meta.settings.accept_versions = next.accept_versions.clone();
             self.meta.settings_next = Some((round, next));
             return Ok(Reply::From { round, memory_empty: 0, strikes_reset: 0 });
@@ -103,7 +103,7 @@ impl State {
     /// excluded.
     pub(crate) fn first_round_with(&self, versions: &VersionRange) -> RoundId {
         let settings = &self.meta.settings;
-        if versions.covers(&settings.accept_versions) || !self.has(Rule::VersionNotice) {
+        if versions.covers(&settings.accept_versions) || !self.has(Feature::VersionNotice) {
             return self.meta.settled.next();
         }
         self.meta.settled.plus(settings.notice_rounds.max(NOTICE_ROUNDS))

@@ -18,8 +18,8 @@ use crate::points::address::PayoutAddress;
 use crate::points::amounts::Price;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, ClusterEvent, Digest, Effects, LedgerLine, LineKind, LogIndex, MemberNumber, Mode, NodeId,
-    Operation, Points, Rejection, Reply, RowWrite, Rule, State,
+    ChangeSubject, ClusterEvent, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, MemberNumber, Mode, NodeId,
+    Operation, Points, Rejection, Reply, RowWrite, State,
 };
 
 /// The terms of a payout that is to be closed.
@@ -129,10 +129,10 @@ impl State {
     /// With a cut-off, these are the rows. Without one, each round adds points. The digest then covers everything else that can
     /// give an address more: the addresses, expulsions, compensations, returns and other payouts.
     pub fn payout_digest(&self, until: Option<&CutOff>, rows: &[PayoutRow]) -> Option<Digest> {
-        if until.is_some() && self.has(Rule::PayoutRowsDigest) {
+        if until.is_some() && self.has(Feature::PayoutRowsDigest) {
             return Some(rows_digest(rows));
         }
-        let mut hasher = self.has(Rule::PayoutDigest).then(Hasher::default)?;
+        let mut hasher = self.has(Feature::PayoutDigest).then(Hasher::default)?;
         hasher.update((self.payouts.len() as u64).to_be_bytes());
         hasher.update(self.meta.last_credit.map_or(0, |index| index.0).to_be_bytes());
         for (node, member, _) in self.payable(until) {
@@ -198,7 +198,7 @@ impl State {
         }
         let mut rows = Vec::new();
         for (node, member, address, points) in candidates {
-            let is_below = if self.has(Rule::MinimumPerAddress) {
+            let is_below = if self.has(Feature::MinimumPerAddress) {
                 lacking.get(address).is_some_and(|lacks| *lacks > Points::ZERO)
             } else {
                 points < minimum

@@ -20,7 +20,7 @@ use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::{
-    ChangeSubject, Effects, Ip, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, Rule, State,
+    ChangeSubject, Effects, Feature, Ip, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, State,
 };
 
 /// The returned rows of a payout.
@@ -126,7 +126,7 @@ impl State {
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         // The payout's own size limits the rows, because `plan_return` accepts each position once.
-        let is_whole = self.has(Rule::AtomicPlans);
+        let is_whole = self.has(Feature::AtomicPlans);
         if !is_whole && rows.len() > RETURNED_ROWS {
             return Err(Rejection::OutOfBounds { what: "rows".into(), min: 0, max: RETURNED_ROWS as u64 });
         }
@@ -136,7 +136,7 @@ impl State {
         if share.members == 0 {
             return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned });
         }
-        let after = after.or(self.has(Rule::ReturnOrder).then_some(self.payouts.len() as u32));
+        let after = after.or(self.has(Feature::ReturnOrder).then_some(self.payouts.len() as u32));
         for (position, row) in rows {
             if !payout.is_returned(*position as usize) {
                 payout.mark_returned(*position as usize, row.points, after);

@@ -19,8 +19,8 @@ use crate::operator::properties::Consent;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::points::receipts::content_digest;
 use crate::{
-    AuthMethod, ChangeLogEntry, ChangeSubject, Digest, Effects, LogIndex, Mode, NodeId, Operation, Rejection, Reply,
-    Rule, State,
+    AuthMethod, ChangeLogEntry, ChangeSubject, Digest, Effects, Feature, LogIndex, Mode, NodeId, Operation, Rejection,
+    Reply, State,
 };
 
 /// A change that an operator has asked for, and that waits for approvals or for its repetition.
@@ -100,7 +100,7 @@ impl State {
                 Ok(_) | Err(_) => Some(Void::Outdated),
             },
             Some(Attachment::Differences(_) | Attachment::Branch(_) | Attachment::Corrections(_)) | None => {
-                (self.has(Rule::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
+                (self.has(Feature::RequestAttachments) && request.summary().starts_with(CLOSE_SUMMARY))
                     .then_some(Void::NoRows)
             }
         }
@@ -109,7 +109,7 @@ impl State {
     /// Checks that a super may be admitted by this method. The admin socket of a super can remove the approvers, so a token
     /// must not get one.
     pub fn check_admits_supers(&self, by: AuthMethod) -> Result<(), Rejection> {
-        if by == AuthMethod::Token && self.approvers().is_some() && self.has(Rule::NoSuperByToken) {
+        if by == AuthMethod::Token && self.approvers().is_some() && self.has(Feature::NoSuperByToken) {
             return Err(Rejection::Approval(ApprovalError::SuperByToken));
         }
         Ok(())
@@ -183,7 +183,7 @@ impl State {
         let dropped: Vec<u64> = expired.into_iter().chain(weakest).map(|other| other.number).collect();
         dropped.into_iter().for_each(|number| self.close_request(number, fx));
         self.meta.change_requests.get_or_insert_default().push(request.clone());
-        if self.has(Rule::RequestAttachments) {
+        if self.has(Feature::RequestAttachments) {
             let close = payout.map(|(payout, rows)| Attachment::Close(Box::new(payout), rows));
             self.attach(close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))), fx);
         }

@@ -16,7 +16,7 @@ use crate::points::amounts::{Basis, Price};
 use crate::points::compensate::content_key;
 use crate::points::payout::{Payout, PayoutPlan, PayoutRequest, PayoutRow};
 use crate::points::receipts::content_digest;
-use crate::{Compensation, Digest, NodeId, Operation, Points, Rejection, Rule, SettingChange, State};
+use crate::{Compensation, Digest, Feature, NodeId, Operation, Points, Rejection, SettingChange, State};
 
 /// The start of the words that close a payout.
 pub(super) const CLOSE_SUMMARY: &str = "Close the payout ";
@@ -100,7 +100,7 @@ impl State {
             receivers(rows.iter().map(|row| (row.address.as_str(), row.points)))
         };
         let (name, paid) = (&payout.name, payout.paid.describe());
-        if !self.has(Rule::RequestAttachments) {
+        if !self.has(Feature::RequestAttachments) {
             let digest = content_digest(&(until_ms, self.payout_digest(request.until.as_ref(), &rows)));
             let details = [price, minimum, format!("digest of the addresses and compensations: {digest}")];
             let words = Words::new(format!("{CLOSE_SUMMARY}{name} with all points earned{until}"), details);

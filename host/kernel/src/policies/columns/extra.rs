@@ -7,7 +7,7 @@ use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
 use crate::policies::decide::{Description, presence};
 use crate::round::{Presence, Report, rtt_us};
-use crate::{Rule, Seat, State};
+use crate::{Feature, Seat, State};
 
 /// Extra columns that a policy may request, with their contents. `N` is a seat, 0 to 7. A policy that requests any
 /// other column is rejected at admission.
@@ -67,12 +67,14 @@ impl Extra {
         }
     }
 
-    /// The rule without which no policy may request the column, because some supers could not fill it.
-    pub(crate) const fn rule(&self) -> Rule {
+    /// The feature without which no policy may request the column, because some supers could not fill it.
+    pub(crate) const fn feature(&self) -> Feature {
         match self {
-            Self::Label(column) if column.is_number() => Rule::Quantities,
-            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => Rule::MemberColumns,
-            Self::Observed(_) | Self::Listed => Rule::Original,
+            Self::Label(column) if column.is_number() => Feature::Quantities,
+            Self::Observed(Observed::ResponseUs) | Self::Owner | Self::AwayMs | Self::Label(_) => {
+                Feature::MemberColumns
+            }
+            Self::Observed(_) | Self::Listed => Feature::Original,
         }
     }
 

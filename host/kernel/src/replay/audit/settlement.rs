@@ -14,7 +14,7 @@ use crate::policies::columns::DecisionInputs;
 use crate::policies::decide::{FaultKind, Policy, Slot};
 use crate::policies::inflate_delta;
 use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, merge};
-use crate::{Answer, Digest, NodeId, RoundId, Rule, Settle, SlotDecision, Standing, State};
+use crate::{Answer, Digest, Feature, NodeId, RoundId, Settle, SlotDecision, Standing, State};
 
 /// The part of the state after a settlement that the partial reports of later rounds refer to.
 #[derive(Clone, Debug)]
@@ -85,7 +85,7 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
     check_holdings(base, &partials)?;
     let derived = merge::merge(state, &open, &base.queue, &partials);
     if derived == settle.report
-        || !state.has(Rule::UnconfirmedSilence)
+        || !state.has(Feature::UnconfirmedSilence)
             && first_merge::merge(state, &open, &base.queue, partials) == settle.report
     {
         return Ok(());

@@ -13,7 +13,7 @@ use crate::policies::decide::Slot;
 use crate::round::{Presence, Report};
 use crate::settlement::guardrails::{self, Ruling};
 use crate::settlement::settle::{Settlement, apply_memory_change};
-use crate::{Effects, FeatureLevel, Rule, Standing, State};
+use crate::{Effects, Feature, FeatureLevel, Standing, State};
 
 impl State {
     /// Whether the ban policy is called for the report of the next round. In a suspect round it is called only if a
@@ -22,7 +22,7 @@ impl State {
         if !report.guard_result.is_suspect() {
             return true;
         }
-        if !self.has(Rule::RecoveryInSuspectRounds) {
+        if !self.has(Feature::RecoveryInSuspectRounds) {
             return false;
         }
         let mut members = self.queued().map(|(_, member)| member).enumerate();
@@ -33,10 +33,10 @@ impl State {
 impl Settlement<'_> {
     /// Applies the ban policy's decisions about members that [can recover](can_recover), except for penalties.
     pub(super) fn judge_answers(&mut self, fx: &mut Effects) {
-        if !self.meta.level.has(Rule::RecoveryInSuspectRounds) {
+        if !self.meta.level.has(Feature::RecoveryInSuspectRounds) {
             return;
         }
-        if self.meta.level.has(Rule::AnswerClearsStrikes) {
+        if self.meta.level.has(Feature::AnswerClearsStrikes) {
             self.drop_answered_strikes(fx);
         }
         let answer = match self.check_answer(self.ban.row.active, &self.settle.ban.answer, guardrails::check_ban) {
@@ -73,7 +73,7 @@ impl Settlement<'_> {
 /// Whether a member has answered, and has something that an answer can end.
 fn can_recover(member: &Member, presence: Presence, level: FeatureLevel) -> bool {
     let hot = &member.hot;
-    let has_misses = level.has(Rule::AnswerClearsStrikes) && (hot.strikes > 0 || hot.standing == Standing::Warned);
+    let has_misses = level.has(Feature::AnswerClearsStrikes) && (hot.strikes > 0 || hot.standing == Standing::Warned);
     presence == Presence::Up && (hot.standing == Standing::Suspended || has_misses)
 }
 

@@ -26,7 +26,7 @@ use crate::members::owner::key::OwnerKey;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::{Join, NodeId, Operation, Points, Rule, SettingChange, Settings, State, Super};
+use crate::{Feature, Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
 
 /// The settings that are applied again. They keep data private, which cannot wait for an admin.
 const PRIVACY: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
@@ -421,7 +421,7 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
 
 /// The records stay on the nodes that store them, but only these sets prove them.
 fn signers(now: &State, later: &State) -> Vec<Recovery> {
-    let facts = now.new_record_facts(later.record_facts()).filter(|_| now.has(Rule::KeptRecords));
+    let facts = now.new_record_facts(later.record_facts()).filter(|_| now.has(Feature::KeptRecords));
     facts.map(Recovery::Records).into_iter().collect()
 }
 

@@ -32,8 +32,8 @@ use crate::policies::approval::Approvers;
 use crate::records::past::RecordFacts;
 use crate::records::validators::Validator;
 use crate::{
-    ChangeSubject, ClusterEvent, Effects, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply, RowWrite, Rule,
-    SettingChange, State, Super,
+    ChangeSubject, ClusterEvent, Effects, Feature, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
+    RowWrite, SettingChange, State, Super,
 };
 
 /// One step; see [`Operation::Recover`](crate::Operation::Recover).
@@ -211,7 +211,7 @@ impl State {
         let is_applied = self.apply_step(step, decision, fx);
         // From feature level 7 on, the last steps list all that is not applied.
         let mut differences = step.differences(self.meta.stamp_ms);
-        if !differences.is_empty() && (is_applied || !self.has(Rule::WholeRestoreReport)) {
+        if !differences.is_empty() && (is_applied || !self.has(Feature::WholeRestoreReport)) {
             differences.iter_mut().for_each(|difference| difference.is_applied = is_applied);
             self.report_differences(differences, fx);
         }
@@ -300,7 +300,7 @@ impl State {
         let (node, settled) = (join.node, self.meta.settled);
         // The later state may have had a larger table, and the points of its members need their rows.
         let is_full =
-            !self.has(Rule::RestoreBranches) && self.members.len() as u64 >= self.meta.settings.known_members();
+            !self.has(Feature::RestoreBranches) && self.members.len() as u64 >= self.meta.settings.known_members();
         if is_full || self.members.contains_key(&node) || self.trusted_nodes().any(|(other, ..)| other == node) {
             return false;
         }

@@ -7,7 +7,7 @@ use minicbor::{Decode, Encode};
 
 use crate::machine::attachment::Attachment;
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, NodeId, Points, Reply, Rule, State};
+use crate::{ChangeSubject, Effects, Feature, NodeId, Points, Reply, State};
 
 /// Names that a [`Finding`] has.
 pub const EXAMPLES: usize = 5;
@@ -200,7 +200,7 @@ impl State {
 
     /// Adds to the list of the restore. A command can call this once.
     pub(super) fn report_differences(&mut self, differences: Vec<Difference>, fx: &mut Effects) {
-        if self.has(Rule::WholeRestoreReport) {
+        if self.has(Feature::WholeRestoreReport) {
             self.attach(Attachment::Differences(differences), fx);
         } else if let Some(report) = self.restore_report() {
             differences.into_iter().for_each(|difference| Finding::add(&mut report.findings, difference));
@@ -208,7 +208,7 @@ impl State {
     }
 
     pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
-        let keeps_report = self.has(Rule::WholeRestoreReport);
+        let keeps_report = self.has(Feature::WholeRestoreReport);
         let Some(restored) = self.meta.restored.as_mut().filter(|restored| restored.report.is_some()) else {
             return Reply::Changed { count: 0 };
         };

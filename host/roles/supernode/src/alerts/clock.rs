@@ -2,7 +2,7 @@
 
 use api::view::{Alert, AlertCode};
 use kernel::base::format::format_duration;
-use kernel::{Meta, Rule};
+use kernel::{Feature, Meta};
 
 /// What the supers know about the cluster's time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl TimeHealth {
     pub fn of(meta: &Meta) -> Self {
         let clocks = match meta.majority_offset_ms() {
             Some(offset_ms) => Clocks::Behind(offset_ms.unsigned_abs()),
-            None if meta.level.has(Rule::TimeCorrections) && meta.clock_offsets_ms().is_empty() => Clocks::Agree,
+            None if meta.level.has(Feature::TimeCorrections) && meta.clock_offsets_ms().is_empty() => Clocks::Agree,
             None => Clocks::Undecided,
         };
         Self { clocks, jump_ms: meta.large_jump_ms() }

@@ -9,7 +9,7 @@ use kernel::base::limits::{CHUNK_BYTES, COMPONENT_BYTES};
 use kernel::checks::instructions::Instructions;
 use kernel::policies::IncomingMemory;
 use kernel::policies::decide::{LimitSettings, Slot};
-use kernel::{AuthMethod, Author, Chunk, Command, Digest, Rejection, Removed, Reply, RoundId, Rule, Stage};
+use kernel::{AuthMethod, Author, Chunk, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use policy::{Admitted, Findings, admit};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
@@ -123,26 +123,26 @@ impl PolicyManager {
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
         // A super of an earlier release could not decode a command that names a newer slot.
-        self.require(&format!("the slot {slot}"), slot.rule())?;
+        self.require(&format!("the slot {slot}"), slot.feature())?;
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
-        self.require("the policy", admitted.description.rule())?;
+        self.require("the policy", admitted.description.feature())?;
         if admitted.imports_wasi {
-            self.require("a policy that imports WASI", Rule::WasiImports)?;
+            self.require("a policy that imports WASI", Feature::WasiImports)?;
         }
         if slot == Slot::Check
             && let Some(request) = sample_request(admitted.policy.clone(), config).await
         {
             // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
             if request.needs_secret() {
-                self.require("a check with a secret", Rule::CheckSecrets)?;
+                self.require("a check with a secret", Feature::CheckSecrets)?;
             }
             // Such a super would also pass a service without making the second request.
             if Instructions::of(&request).is_ok_and(|instructions| instructions.second_path.is_some()) {
-                self.require("a check with two requests", Rule::SecondCheckRequest)?;
+                self.require("a check with two requests", Feature::SecondCheckRequest)?;
             }
         }
         let policy = admitted.digest;
@@ -178,11 +178,11 @@ impl PolicyManager {
     }
 
     /// Refuses to stage something that a super of the group may not know.
-    fn require(&self, subject: &str, rule: Rule) -> Result<(), PolicyError> {
-        if self.inner.group.read(|state| state.has(rule)) {
+    fn require(&self, subject: &str, feature: Feature) -> Result<(), PolicyError> {
+        if self.inner.group.read(|state| state.has(feature)) {
             return Ok(());
         }
-        let what = format!("{subject}: it needs feature level {}; upgrade all supers first", rule.level());
+        let what = format!("{subject}: it needs feature level {}; upgrade all supers first", feature.level());
         Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
     }
 

@@ -18,7 +18,7 @@ use kernel::policies::decide::Slot;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
-use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Rule};
+use kernel::{ClusterEvent, Command, Feature, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use storage::ValidatorStorage;
@@ -217,9 +217,11 @@ impl Hub {
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
             FromValidator::PolicyReadiness { policy, error } => {
                 // An older release does not know the policy's interface, and blames the component.
-                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.rule()));
-                let is_too_old =
-                    self.attached().get(&node).is_some_and(|stream| needed.is_some_and(|rule| !stream.level.has(rule)));
+                let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.feature()));
+                let is_too_old = self
+                    .attached()
+                    .get(&node)
+                    .is_some_and(|stream| needed.is_some_and(|feature| !stream.level.has(feature)));
                 let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
                 let readiness = PolicyReadiness { validator: node, policy, error };
                 if let Ok(Err(reject)) = group.propose(Command::PolicyReadiness(readiness)).await {
@@ -229,7 +231,7 @@ impl Hub {
             FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,
             FromValidator::Seal(mut seal) => {
                 let batch = seal.batch;
-                seal.times.take_if(|_| !group.read(|state| state.has(Rule::SignedTimes)));
+                seal.times.take_if(|_| !group.read(|state| state.has(Feature::SignedTimes)));
                 let is_sealed =
                     group.read(|state| state.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
                 if is_sealed {
@@ -382,7 +384,7 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 
 /// The advice for an operator whose cluster has a stuck batch.
 pub(crate) fn stuck_hint(level: FeatureLevel, batch: u64) -> String {
-    let batches = if level.has(Rule::RetryAllBatches) { "--all".into() } else { batch.to_string() };
+    let batches = if level.has(Feature::RetryAllBatches) { "--all".into() } else { batch.to_string() };
     format!(
         "`pingward validators list` shows why. Correct that, and upgrade any super or validator of an earlier release. \
          If records still wait, run `pingward record retry {batches}`"

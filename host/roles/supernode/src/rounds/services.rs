@@ -1,7 +1,7 @@
 //! Commits the services of followers that connected before the cluster had the feature level for them.
 
 use kernel::checks::service::Service;
-use kernel::{Command, Join, NodeId, Rule};
+use kernel::{Command, Feature, Join, NodeId};
 
 use super::main_loop::{Supernode, TaskResult};
 
@@ -28,7 +28,7 @@ impl Supernode {
         }
         let now_ms = self.group.now_ms();
         let joins: Vec<Command> = self.group.read(|state| {
-            if !state.has(Rule::Checks) {
+            if !state.has(Feature::Checks) {
                 return Vec::new();
             }
             // A follower with two supers gets its service from either of them.

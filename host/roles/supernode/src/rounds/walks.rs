@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
 use kernel::round::walk::{Timing, Walk, WalkStart, contacts, holdings_digest_after};
-use kernel::{NodeId, RoundId, Rule, Term};
+use kernel::{Feature, NodeId, RoundId, Term};
 
 use crate::checks::RunningChecks;
 use crate::metrics::PingOutcome;
@@ -133,7 +133,7 @@ impl Supernode {
         let mut doubts = doubts.unwrap_or_default();
         open_walk.walk.doubts().iter().for_each(|(path, state)| doubts.add(path, state));
         // The alert promises an excuse that earlier levels do not give.
-        if self.level.has(Rule::LinkDoubts) {
+        if self.level.has(Feature::LinkDoubts) {
             self.link_watch.note_round(&doubts);
         }
         partial.checks = checks;

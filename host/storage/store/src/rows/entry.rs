@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
 use kernel::round::PartialReport;
-use kernel::{Command, FeatureLevel, LogIndex, Rule, Seat, Settle};
+use kernel::{Command, Feature, FeatureLevel, LogIndex, Seat, Settle};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
@@ -37,7 +37,7 @@ struct StoredCommand<'a> {
 /// Encodes the row of an entry.
 fn pack(packer: &mut Packer, level: FeatureLevel, command: &Command) -> Result<Vec<u8>, StoreError> {
     let bytes = if let Command::Settle(settle) = command {
-        if level.has(Rule::HistoryColumns) {
+        if level.has(Feature::HistoryColumns) {
             return settlement::pack(packer, settle);
         }
         let mut settle = settle.clone();

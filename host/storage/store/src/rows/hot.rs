@@ -2,7 +2,7 @@
 //! members rewrites only a few dozen rows.
 
 use kernel::members::Hot;
-use kernel::{FeatureLevel, MemberNumber, RowWrite, Rule};
+use kernel::{Feature, FeatureLevel, MemberNumber, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -36,7 +36,7 @@ pub(crate) fn write(
     if rows.is_empty() {
         table.remove(u64::from(block)).map_err(disk_error)?;
     } else {
-        let bytes = if level.has(Rule::HotColumns) { hot_columns::encode(rows) } else { encode(TABLE, &rows)? };
+        let bytes = if level.has(Feature::HotColumns) { hot_columns::encode(rows) } else { encode(TABLE, &rows)? };
         table.insert(u64::from(block), bytes.as_slice()).map_err(disk_error)?;
     }
     Ok(())

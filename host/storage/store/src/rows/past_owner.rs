@@ -3,7 +3,7 @@
 //! They share the table and the lifetime of [past members](super::past_member), with three rows for each.
 
 use kernel::members::owner::past::PastOwner;
-use kernel::{Command, FeatureLevel, LogIndex, Meta, NodeId, Rule};
+use kernel::{Command, Feature, FeatureLevel, LogIndex, Meta, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
 use crate::Store;
@@ -33,7 +33,7 @@ pub(crate) fn write(transaction: &WriteTransaction, row: &PastOwner) -> Result<u
 
 /// Whether owners can change at this level without leaving such a row.
 const fn forgets_owners(level: FeatureLevel) -> bool {
-    level.has(Rule::OwnerKeys) && !level.has(Rule::PastOwners)
+    level.has(Feature::OwnerKeys) && !level.has(Feature::PastOwners)
 }
 
 /// Stores the time if the entries end a level that [forgets owners](forgets_owners). Call it before `metas`, the last one
@@ -49,7 +49,7 @@ pub(crate) fn write_start_if_among<'a>(
     let stored = meta::stored(transaction)?.map(|meta| (meta.level, meta.stamp_ms));
     let steps: Vec<_> = metas.map(|meta| (meta.level, meta.stamp_ms)).chain(stored).collect();
     for ((after, time_ms), (before, _)) in steps.iter().zip(steps.iter().skip(1)) {
-        if forgets_owners(*before) && after.has(Rule::PastOwners) {
+        if forgets_owners(*before) && after.has(Feature::PastOwners) {
             put_named(transaction, PAST_MEMBERS, KNOWN_SINCE, &encode(TABLE, time_ms)?)?;
         }
     }

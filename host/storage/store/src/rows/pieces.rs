@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use kernel::{FeatureLevel, Rule};
+use kernel::{Feature, FeatureLevel};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
 use crate::append::append;
@@ -29,7 +29,7 @@ pub(crate) fn split(
     row: Vec<u8>,
 ) -> Result<Vec<u8>, StoreError> {
     let (pieces, tail) = row.as_chunks::<PIECE_BYTES>();
-    if !level.has(Rule::RowPieces) || pieces.is_empty() {
+    if !level.has(Feature::RowPieces) || pieces.is_empty() {
         return Ok(row);
     }
     let mut table = transaction.open_table(table).map_err(disk_error)?;

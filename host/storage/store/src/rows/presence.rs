@@ -11,7 +11,7 @@ use std::ops::{Range, RangeInclusive};
 
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
-use kernel::{MemberNumber, RoundId, RoundRecord, RowWrite, Rule};
+use kernel::{Feature, MemberNumber, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
@@ -216,7 +216,7 @@ fn counted_rounds(writes: &[RowWrite]) -> Vec<&RoundRecord> {
     for write in writes {
         level = level_of(write).unwrap_or(level);
         if let RowWrite::Round(record) = write
-            && level.has(Rule::DailyPresence)
+            && level.has(Feature::DailyPresence)
         {
             records.push(&**record);
         }

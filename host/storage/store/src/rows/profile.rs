@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{FeatureLevel, NodeId, RowWrite, Rule};
+use kernel::{Feature, FeatureLevel, NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::error::{StoreError, disk_error};
@@ -37,7 +37,7 @@ pub(crate) fn write_all(
     if rows.is_empty() {
         return Ok(());
     }
-    if level.has(Rule::ProfileJournal) && !deletes {
+    if level.has(Feature::ProfileJournal) && !deletes {
         let rows: Vec<_> = rows.into_iter().filter_map(|(node, row)| Some((node, row?))).collect();
         return profile_updates::append(transaction, packer, &rows);
     }

@@ -4,7 +4,7 @@
 use kernel::members::facts::RecordedFacts;
 use kernel::round::facts::RoundFacts;
 use kernel::settlement::exceptions::Exception;
-use kernel::{FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord, Rule};
+use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
@@ -98,7 +98,7 @@ pub(crate) fn write(
     record: &RoundRecord,
 ) -> Result<u64, StoreError> {
     let (key, columns) = (record.round.0, columns(record));
-    let columns = if level.has(Rule::HistoryColumns) {
+    let columns = if level.has(Feature::HistoryColumns) {
         columnar::pack(packer, columns, record.members.len(), Columns::of_all_members)?
     } else {
         packer.pack(&encode(TABLE, &columns)?)

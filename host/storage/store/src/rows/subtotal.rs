@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{LogIndex, RoundId, RoundRecord, RowWrite, Rule};
+use kernel::{Feature, LogIndex, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -134,7 +134,7 @@ impl Running {
         if let (Some(day), Some(since), None) = (self.day, self.since, self.stored_at) {
             let index = day.last.index;
             *space += put_numbered(transaction, SUBTOTALS, index.0, &encode(TABLE, &Subtotal { day, since })?)?
-                + self.sums.write(transaction, packer, Rule::HistoryColumns.level(), SUBTOTAL_POINTS, index)?;
+                + self.sums.write(transaction, packer, Feature::HistoryColumns.level(), SUBTOTAL_POINTS, index)?;
         }
         Ok(())
     }

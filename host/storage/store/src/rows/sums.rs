@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{FeatureLevel, LogIndex, MemberNumber, RoundRecord, Rule};
+use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -33,7 +33,7 @@ impl Block {
     }
 
     fn pack(&self, packer: &mut Packer, level: FeatureLevel) -> Result<Vec<u8>, StoreError> {
-        if !level.has(Rule::HistoryColumns) {
+        if !level.has(Feature::HistoryColumns) {
             return Ok(packer.pack(&encode(TABLE, self)?));
         }
         columnar::pack(packer, self.clone(), self.earned.len(), Self::columns)

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
 use kernel::points::payout::{self, Payout, PayoutPlan, PayoutRequest};
-use kernel::{Digest, Rejection, Reply, Rule};
+use kernel::{Digest, Feature, Rejection, Reply};
 use rest::input::JsonBody;
 
 use super::preview::Draft;
@@ -35,7 +35,7 @@ pub async fn close(
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     let (mut request, mut later) = (parse(&body)?, MembersAndPoints::default());
     if let Some(until_ms) = cut_off::parse(body.until.as_deref(), body.tz.as_deref())? {
-        app.require(Rule::PayoutTerms).await?;
+        app.require(Feature::PayoutTerms).await?;
         // A repeat must get its answer even if history no longer reaches back to the cut-off.
         let (name, key) = (body.name.clone(), by.key);
         let read =
@@ -96,7 +96,7 @@ async fn preview(
     request: PayoutRequest,
     later: MembersAndPoints,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
-    app.require(request.clone().into_operation().rule()).await?;
+    app.require(request.clone().into_operation().feature()).await?;
     app.await_linearizable().await?;
     let (part, now_ms) = (Arc::clone(&app.part), app.part.group.now_ms());
     let answer = move || -> Result<_, Problem> {

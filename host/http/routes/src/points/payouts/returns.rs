@@ -8,7 +8,7 @@ use kernel::State as Cluster;
 use kernel::base::limits::RETURNED_ROWS;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{Payout, PayoutRow};
-use kernel::{Operation, Rejection, Reply, Rule};
+use kernel::{Feature, Operation, Rejection, Reply};
 use rest::input::{JsonBody, ReadLevel};
 
 use super::{bad_field, find, read_all_rows, warnings};
@@ -37,7 +37,7 @@ pub async fn return_rows(
     let ReturnPayoutBody { address, dry_run, reason } = body;
     let address =
         address.as_deref().map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
-    app.require(Rule::PayoutReturns).await?;
+    app.require(Feature::PayoutReturns).await?;
     let change = PlannedChange::new(&app, by, reason.clone(), dry_run, request).await?;
     let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;

@@ -7,7 +7,7 @@ use kernel::base::format::pluralize;
 use kernel::members::Member;
 use kernel::points::amounts::{Basis, Price, Sheet};
 use kernel::points::payout::{Payout, PayoutRow};
-use kernel::{Rule, State as Cluster};
+use kernel::{Feature, State as Cluster};
 
 /// Warnings about a planned payout that need no rows.
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {
@@ -29,7 +29,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         );
         warnings.push(PayoutWarning::new(Code::NoCutOff, text));
     }
-    if !state.has(Rule::PayoutDigest) {
+    if !state.has(Feature::PayoutDigest) {
         let text = "Until all supers are upgraded, a close also pays addresses and compensations that change after this \
                     preview, and the minimum applies per node. Check the rows before you send money.";
         warnings.push(PayoutWarning::new(Code::NoDigest, text));

@@ -107,7 +107,7 @@ fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
     assert!(cluster.state.usage.iter().next().is_none() && cluster.state.contents[&1].authors.is_none());
     let upload = PolicyUpload::native("quota");
     upload.chunks().into_iter().for_each(|chunk| cluster.accept(chunk));
-    assert!(upload.stage(0).rule().level() == FeatureLevel::EIGHT && !cluster.apply(upload.stage(0)));
+    assert!(upload.stage(0).feature().level() == FeatureLevel::EIGHT && !cluster.apply(upload.stage(0)));
     cluster.accept(testing::raise_level(FeatureLevel::EIGHT, 0));
     cluster.order_record();
     cluster.activate_signing("quota");

@@ -8,7 +8,7 @@ use api::directory::{Directory, same_cluster_id};
 use kernel::base::limits::ANCESTORS;
 use kernel::records::copies::{Copies, StorageReport};
 use kernel::records::past::RecordFacts;
-use kernel::{Command, NodeId, Rule, State};
+use kernel::{Command, Feature, NodeId, State};
 use wire::records::ValidatorHello;
 
 use super::Hub;
@@ -98,7 +98,7 @@ impl Hub {
         let directories: Vec<_> =
             self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
         self.inner.group.read(|state| {
-            if !state.has(Rule::KeptRecords) {
+            if !state.has(Feature::KeptRecords) {
                 return Vec::new();
             }
             let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));

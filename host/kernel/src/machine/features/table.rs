@@ -1,24 +1,24 @@
-//! The table of all rules that depend on the feature level.
+//! The table of all features, each with its level.
 //!
 //! A change in what `apply` does, or in what is stored, needs a new row at the end. Its level must be one that no release
 //! has; `tests/tidy` checks that. The last row sets [`FeatureLevel::NEWEST`], and with it the format of the stored state.
 
 use super::FeatureLevel;
 
-macro_rules! rules {
+macro_rules! features {
     ($(#[$doc:meta] $name:ident = $level:literal,)*) => {
-        /// A behaviour that applies from some feature level on. Rules are ordered by level, so a cluster that has the
-        /// greater of two rules has both.
+        /// A behaviour that applies from some feature level on. Features are ordered by level, so a cluster that has the
+        /// greater of two features has both.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Rule {
+        pub enum Feature {
             $(#[$doc] $name,)*
         }
 
-        impl Rule {
+        impl Feature {
             const ALL: &[Self] = &[$(Self::$name,)*];
             pub(super) const NEWEST: Self = *Self::ALL.last().unwrap();
 
-            /// The first level at which the rule applies.
+            /// The first level at which the feature applies.
             pub const fn level(self) -> FeatureLevel {
                 match self {
                     $(Self::$name => FeatureLevel($level),)*
@@ -28,7 +28,7 @@ macro_rules! rules {
     };
 }
 
-rules! {
+features! {
     // Release 0.1.0
     /// Everything that the first release can do.
     Original = 0,
@@ -335,12 +335,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rules_are_ordered_by_level() {
-        assert!(Rule::ALL.is_sorted_by_key(|rule| rule.level()));
+    fn the_features_are_ordered_by_level() {
+        assert!(Feature::ALL.is_sorted_by_key(|feature| feature.level()));
     }
 
     #[test]
-    fn a_rule_applies_from_its_level_on() {
-        assert_eq!([4, 5, 6].map(|level| FeatureLevel(level).has(Rule::Checks)), [false, true, true]);
+    fn a_feature_applies_from_its_level_on() {
+        assert_eq!([4, 5, 6].map(|level| FeatureLevel(level).has(Feature::Checks)), [false, true, true]);
     }
 }
