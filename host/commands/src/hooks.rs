@@ -4,7 +4,7 @@
 //! of a webhook, or the arguments of a command.
 
 mod command;
-pub(crate) mod trial;
+pub(crate) mod test_message;
 mod webhook;
 
 use std::fmt;

@@ -185,7 +185,7 @@ pub(crate) fn member(number: u16) -> NodeId {
     key([9, high, low])
 }
 
-/// A valid key with this prefix, found by trial: not all values are points on the curve.
+/// A valid key with this prefix, found by searching: not all values are points on the curve.
 fn key(start: [u8; 3]) -> NodeId {
     let mut bytes = [5; 32];
     bytes.iter_mut().zip(start).for_each(|(byte, new)| *byte = new);

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::block_on;
 use crate::failure::Failure;
-use crate::hooks::trial;
+use crate::hooks::test_message;
 use crate::options::output::OutputOptions;
 
 /// Test notifications, or watch your nodes from another machine
@@ -87,13 +87,13 @@ impl Test {
         let config = self.config.map(|file| config::load(&file, &config::environment())).transpose()?;
         let of_node = match &config {
             // A node runs only its own hooks, never those of the options.
-            Some(config) if config.notify == hooks => trial::ask_node(config).await?,
+            Some(config) if config.notify == hooks => test_message::ask_node(config).await?,
             _ => None,
         };
         let by_node = of_node.is_some();
         let HookReport { delivered, errors, needs_restart } = match of_node {
             Some(report) => report,
-            None => trial::send(&hooks, config.as_ref()).await,
+            None => test_message::send(&hooks, config.as_ref()).await,
         };
         if needs_restart {
             let message = "[notify] in the config file has changed since the node started";

@@ -8,7 +8,7 @@ use config::{self, Config};
 use server::{Options, PermanentFailure};
 
 use crate::failure::Failure;
-use crate::hooks::{self, trial};
+use crate::hooks::{self, test_message};
 use crate::options::logs::Logs;
 use crate::program::Program;
 
@@ -79,7 +79,7 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
     let ended = runtime.block_on(async {
         let state = (config.storage == config::Storage::Disk).then(|| config.data_dir.join(net::files::NOTIFIED_FILE));
         let notifier = hooks::start(&config.notify, state.as_deref());
-        let hook_test = Some(trial::for_node(&config));
+        let hook_test = Some(test_message::for_node(&config));
         let ended = (program.run_node)(config, Options { notifications: notifier.sink(), hook_test, ..options }).await;
         notifier.finish().await;
         ended

@@ -3,7 +3,7 @@
 //! A mistyped setting can stop pay, exclude members or delay rounds. [`State::preview_settings`] only reads the state, so it can
 //! be called as often as needed before a change.
 //!
-//! What happens to members comes from a [`trial`] on a copy of the state, which knows no single setting. This file adds estimates
+//! What happens to members comes from a [`comparison`] on a copy of the state, which knows no single setting. This file adds estimates
 //! for what no state shows: the time that nodes and policies need, and the hellos that will be refused.
 
 use alloc::collections::BTreeMap;
@@ -19,7 +19,7 @@ use crate::round::walk::SHORTENED_TIMEOUT_US;
 use crate::settlement::guardrails;
 use crate::{NodeId, ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};
 
-mod trial;
+mod comparison;
 
 /// [`State::preview_settings`] warns if rounds become at least this many times as long.
 const LONG_ROUND_FACTOR: u64 = 10;
@@ -59,7 +59,7 @@ impl State {
         preview.check_network_limit();
         preview.check_points();
         preview.check_policies();
-        preview.effects.extend(trial::effects(self, &preview.now, &preview.next));
+        preview.effects.extend(comparison::effects(self, &preview.now, &preview.next));
         Ok(preview.effects)
     }
 

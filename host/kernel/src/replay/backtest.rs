@@ -1,7 +1,7 @@
 //! Backtests: what a policy would have done over a cluster's history or an uptime trace.
 //!
-//! A [`Trial`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the
-//! result. Trials share nothing, so they can run in parallel. [`signing`] compares verdicts on stored records instead.
+//! A [`Run`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the
+//! result. Runs share nothing, so they can advance in parallel. [`signing`] compares verdicts on stored records instead.
 //!
 //! Invariant: the same steps and policies give the same score on any machine.
 
@@ -24,12 +24,12 @@ use crate::replay::shadow::{Shadow, is_about_records};
 use crate::replay::simulation::{Decide, Rules};
 use crate::{Command, Digest, LogIndex, NodeId, Settings, State};
 
-/// The input of a trial.
+/// The input of a run.
 #[derive(Clone, Debug)]
 pub enum Step {
     /// The next entry of history.
     Entry(LogIndex, Box<Command>),
-    /// The next round of the trial's trace.
+    /// The next round of the run's trace.
     TraceRound {
         /// The round after it, because nodes join one round before they are pinged. `None` at the end of the trace.
         following: Option<TraceRound>,
@@ -48,7 +48,7 @@ impl Step {
 
 /// One policy on its way through history or a trace.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct Run {
     cluster: Cluster,
     rules: Rules,
     score: Score,
@@ -61,7 +61,7 @@ enum Cluster {
     Trace(Box<TraceCluster>),
 }
 
-impl Trial {
+impl Run {
     /// Scores the decisions that the cluster really made after `state`.
     pub fn recorded(state: State, score: Score) -> Self {
         Self { cluster: Cluster::Recorded(Box::new(state)), rules: Rules::default(), score }
@@ -101,13 +101,13 @@ impl Trial {
         if let Cluster::Shadow(shadow) = &self.cluster { Some(shadow) } else { None }
     }
 
-    /// Whether the active policies of [`Trial::state`] decide the next round.
+    /// Whether the active policies of [`Run::state`] decide the next round.
     pub const fn runs_policies(&self) -> bool {
         !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
     }
 
     /// A copy that continues without the guard, if `next` is a suspect round. Until the first such round the guard makes
-    /// no difference, so one trial serves for both cases.
+    /// no difference, so one run serves for both cases.
     pub fn fork_without_guard(&self, next: &Step) -> Option<Self> {
         let is_suspect = match (next, &self.cluster) {
             (Step::Entry(_, command), _) => {
@@ -125,7 +125,7 @@ impl Trial {
         })
     }
 
-    /// Takes one step. A trial ends when the cluster would have rolled its policy back.
+    /// Takes one step. A run ends when the cluster would have rolled its policy back.
     pub fn advance(&mut self, step: &Step, decide: &mut Decide<'_>) {
         if self.score.rollback_round.is_some() {
             return;

@@ -18,8 +18,8 @@ use crate::finding::{Finding, Findings};
 use crate::prepared::{PreparedPolicy, Program};
 use crate::sandbox::{MEMORIES, TABLE_ELEMENTS, TABLES};
 
+pub(crate) mod rehearsal;
 pub(crate) mod self_test;
-pub(crate) mod trial;
 
 /// Names of the checks, in the order in which they run.
 pub const CHECKS: [&str; 12] = [

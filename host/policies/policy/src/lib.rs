@@ -27,8 +27,8 @@ mod wasi;
 pub mod contract;
 mod convert;
 
+pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
-pub use admit::trial::{TRIAL_TIME, Trial, TrialFault};
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, prepare};
 pub use annotations::annotation;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};

@@ -32,7 +32,7 @@ use history::History;
 pub use history::fetch;
 use kernel::Command;
 use kernel::policies::decide::Slot;
-use kernel::replay::backtest::{Score, Step, Trial};
+use kernel::replay::backtest::{Run, Score, Step};
 use kernel::replay::simulation::Rules;
 use net::files;
 pub use period::PeriodOptions;
@@ -142,18 +142,18 @@ impl Backtest {
             return Ok(Box::new(signing::run(history, state, policies, self.threads)?));
         }
         let score = self.empty_score(history.rounds(), history.settings().interval_ms);
-        let trial = |policy: &Option<Candidate>| match policy {
-            Some(policy) => Trial::on_history(state.clone(), policy.row(), self.rules(), score.clone()),
-            None => Trial::recorded(state.clone(), score.clone()),
+        let run = |policy: &Option<Candidate>| match policy {
+            Some(policy) => Run::on_history(state.clone(), policy.row(), self.rules(), score.clone()),
+            None => Run::recorded(state.clone(), score.clone()),
         };
         let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
         let mut unchecked_rounds = 0;
         let mut steps =
             history.by_ref().inspect(|step| unchecked_rounds += u64::from(step.as_ref().is_ok_and(is_unchecked)));
-        let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
+        let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
         note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
         let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
-        Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
+        Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
     }
 
     fn on_trace(&self, path: &Path) -> Result<Box<dyn Results>, Failure> {
@@ -176,15 +176,15 @@ impl Backtest {
         let (count, mut rounds) = (file.rounds.count(), file.rounds.iter());
         let first = rounds.next().transpose()?.unwrap_or_default();
         let score = self.empty_score(count, settings.interval_ms);
-        let trial = |policy: &Option<Candidate>| {
+        let run = |policy: &Option<Candidate>| {
             let active = defaults.each_ref().map(|default| {
                 policy.as_ref().filter(|policy| policy.slot() == default.slot()).unwrap_or(default).row()
             });
-            Trial::on_trace((&file.trace, &first), settings.clone(), &active, self.rules(), score.clone())
+            Run::on_trace((&file.trace, &first), settings.clone(), &active, self.rules(), score.clone())
         };
         let plan = runner::Plan { rounds: count, threads: self.threads, compares_guard: true };
         let mut steps = (0..count).map(move |_| Ok(Step::TraceRound { following: rounds.next().transpose()? }));
-        let trials = plan.run(policies.iter().map(trial).collect(), &mut steps, &library)?;
+        let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
         drop(steps);
         let advice = "use the history of a super instead of a trace";
         note_missing_checks(&policies, count, advice);
@@ -192,7 +192,7 @@ impl Backtest {
             note(&format!("{} reads labels or owners, but the nodes had none; {advice}", printable(&policy.label)));
         }
         let source = Source::Trace { file: Box::new(file), settings: self.set.clone() };
-        Ok(Box::new(Report::new(source, policies, &trials, self.accept)))
+        Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
     }
 
     /// Loads the baseline, followed by the candidates. `None` stands for the active policies.

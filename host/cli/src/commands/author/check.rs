@@ -11,7 +11,7 @@ use commands::text::{pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::policies::decide::Slot;
-use policy::{TRIAL_TIME, Trial};
+use policy::{REHEARSAL_TIME, SyntheticRehearsal};
 
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
@@ -56,9 +56,14 @@ impl Check {
         match policy::admit(&engine, slot, &bytes, &config, &limits) {
             Ok(admitted) => {
                 let description = &admitted.description;
-                let trial =
-                    Trial { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
-                let warnings: Vec<String> = trial.run(TRIAL_TIME).iter().map(ToString::to_string).collect();
+                let rehearsal = SyntheticRehearsal {
+                    slot,
+                    policy: &admitted.policy,
+                    config: &config,
+                    settings: &settings,
+                    classes: &[],
+                };
+                let warnings: Vec<String> = rehearsal.run(REHEARSAL_TIME).iter().map(ToString::to_string).collect();
                 let mut answer = description_json(description);
                 if let Some(fields) = answer.as_object_mut() {
                     fields.extend([
@@ -98,7 +103,7 @@ impl Check {
     }
 }
 
-/// The warnings of a policy's trial, one per line.
+/// The warnings of a policy's rehearsal, one per line.
 pub fn warnings_text(warnings: &[String]) -> String {
     warnings.iter().map(|warning| sentences(&format!("warning: {warning}"))).collect()
 }

@@ -63,8 +63,8 @@ impl RemoveNodes {
             self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
         let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
         if !self.dry_run {
-            let trial = RemoveAbsentBody { dry_run: true, ..body.clone() };
-            let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &trial).await?)?;
+            let dry_run = RemoveAbsentBody { dry_run: true, ..body.clone() };
+            let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &dry_run).await?)?;
             let (days, points) = (pluralize(&absent_days, "day", "days"), wallet_text(found.remaining_points));
             self.confirm
                 .ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone.{points}"))?;

@@ -49,7 +49,7 @@ pub struct StagedView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
-    /// What to know before an activation, such as a fault in a trial, or that the policy would have paid nobody in the
+    /// What to know before an activation, such as a fault in a rehearsal, or that the policy would have paid nobody in the
     /// last round. It is staged anyway.
     #[serde(default)]
     #[schema(required = true)]

@@ -8,7 +8,7 @@ use axum::extract::State;
 use kernel::Digest;
 use kernel::policies::decide::Slot;
 use kernel::replay::rehearsal::{Concern, Rehearsal};
-use policy::{TRIAL_TIME, Trial};
+use policy::{REHEARSAL_TIME, SyntheticRehearsal};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, ReadLevel};
 use rest::store_failed;
@@ -68,10 +68,11 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     let ((settings, classes), config) = (read.await?.body, config.to_owned());
     let (group, store) = (app.part.group.clone(), Arc::clone(&app.part.store));
     blocking(move || {
-        let trial = Trial { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        let fault = trial.run(TRIAL_TIME);
+        let synthetic =
+            SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
+        let fault = synthetic.run(REHEARSAL_TIME);
         let concern = last_round(&group, &store, digest).map_err(store_failed)?.and_then(|round| round.run(&policy));
-        // The trial says more about a fault.
+        // The synthetic rehearsal says more about a fault.
         let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
         Ok(fault.iter().map(ToString::to_string).chain(concern.iter().map(ToString::to_string)).collect())
     })

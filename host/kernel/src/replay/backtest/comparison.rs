@@ -24,7 +24,7 @@ crate::named_enum! {
     }
 }
 
-/// A member with different results. A result is empty if the member never joined in that trial.
+/// A member with different results. A result is empty if the member never joined in that run.
 #[derive(Clone, Debug)]
 pub struct ChangedMember<'a> {
     pub node: NodeId,

@@ -1,4 +1,4 @@
-//! The result of a trial: what the policy decided, and what became of the members that it excluded.
+//! The result of a run: what the policy decided, and what became of the members that it excluded.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -148,7 +148,7 @@ pub struct Sample {
     pub suspect: bool,
 }
 
-/// The result of a trial.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Score {
     /// A member that is up within this time after its exclusion was back soon.
@@ -169,7 +169,7 @@ pub struct Score {
     pub faults: u64,
     /// The last of them, with its round.
     pub last_fault: Option<(RoundId, Fault)>,
-    /// The round after which the cluster would have rolled the policy back. The trial ends there.
+    /// The round after which the cluster would have rolled the policy back. The run ends there.
     pub rollback_round: Option<RoundId>,
     /// The course over time.
     pub samples: Vec<Sample>,
@@ -183,7 +183,7 @@ pub struct Score {
 }
 
 impl Score {
-    /// An empty score for a trial of `rounds` rounds.
+    /// An empty score for a run of `rounds` rounds.
     pub fn new(rounds: u64, soon_ms: u64) -> Self {
         Self { soon_ms, rounds_per_sample: rounds.div_ceil(MAX_SAMPLES).max(1), ..Self::default() }
     }
@@ -193,7 +193,7 @@ impl Score {
         self.row_of_key.iter().filter_map(|(node, row)| Some((node, self.rows.get(*row as usize)?)))
     }
 
-    /// One member; `None` if the trial never had it.
+    /// One member; `None` if the run never had it.
     pub fn member(&self, node: &NodeId) -> Option<&MemberScore> {
         self.rows.get(*self.row_of_key.get(node)? as usize)
     }

@@ -17,9 +17,9 @@ fn row(name: &str) -> PolicyRow {
 }
 
 /// Takes a step. Returns the number of members that asked to return.
-fn advance(trial: &mut Trial, step: &Step, ban: &str) -> usize {
+fn advance(run: &mut Run, step: &Step, ban: &str) -> usize {
     let (ban, reward, mut requests) = (NativePolicy::parse(ban), NativePolicy::parse(REWARD), 0);
-    trial.advance(step, &mut |inputs| {
+    run.advance(step, &mut |inputs| {
         let flags = inputs.inputs(Slot::Reward).unwrap().members.flags;
         requests = flags.iter().filter(|flags| *flags & flag::ASKED_TO_RETURN != 0).count();
         inputs.run(Some(&ban as &dyn Policy), Some(&reward), "native").0
@@ -28,15 +28,15 @@ fn advance(trial: &mut Trial, step: &Step, ban: &str) -> usize {
 }
 
 /// The scores with and without the guard.
-fn run(mut trial: Trial, steps: &[Step], ban: &str) -> (Score, Score) {
+fn run_steps(mut run: Run, steps: &[Step], ban: &str) -> (Score, Score) {
     let mut unguarded = None;
     for step in steps {
-        unguarded = unguarded.or_else(|| trial.fork_without_guard(step));
-        for trial in unguarded.iter_mut().chain([&mut trial]) {
-            advance(trial, step, ban);
+        unguarded = unguarded.or_else(|| run.fork_without_guard(step));
+        for run in unguarded.iter_mut().chain([&mut run]) {
+            advance(run, step, ban);
         }
     }
-    (trial.score.clone(), unguarded.unwrap_or(trial).score)
+    (run.score.clone(), unguarded.unwrap_or(run).score)
 }
 
 /// Runs a trace with one text for each node, and one letter for each round.
@@ -60,7 +60,7 @@ fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
     let policies = [(policy(ban), &row(ban)), (policy(REWARD), &row(REWARD))];
     let steps: Vec<Step> =
         (1..=rounds).map(|at| Step::TraceRound { following: (at < rounds).then(|| round(at)) }).collect();
-    run(Trial::on_trace((&trace, &round(0)), settings, &policies, rules, score), &steps, ban)
+    run_steps(Run::on_trace((&trace, &round(0)), settings, &policies, rules, score), &steps, ban)
 }
 
 #[test]
@@ -118,22 +118,22 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
     (start, steps.into())
 }
 
-fn on_history(start: State, ban: &str) -> Trial {
-    Trial::on_history(start, (policy(ban), &row(ban)), Rules::default(), Score::new(4, ROUND_MS))
+fn on_history(start: State, ban: &str) -> Run {
+    Run::on_history(start, (policy(ban), &row(ban)), Rules::default(), Score::new(4, ROUND_MS))
 }
 
 #[test]
 fn the_active_policy_scores_as_it_did_in_reality() {
     let (start, steps) = history(STRICT);
-    let recorded = run(Trial::recorded(start.clone(), Score::new(4, ROUND_MS)), &steps, STRICT);
+    let recorded = run_steps(Run::recorded(start.clone(), Score::new(4, ROUND_MS)), &steps, STRICT);
     assert_eq!((recorded.0.total().bans.total, recorded.1.total().bans.total), (1, 2));
-    assert_eq!(run(on_history(start, STRICT), &steps, STRICT), recorded);
+    assert_eq!(run_steps(on_history(start, STRICT), &steps, STRICT), recorded);
 }
 
 #[test]
 fn time_in_a_real_ban_is_unknown() {
     let (start, steps) = history(STRICT);
-    let total = run(on_history(start, MILD), &steps, MILD).0.total();
+    let total = run_steps(on_history(start, MILD), &steps, MILD).0.total();
     assert_eq!((total.unseen_ms, total.suspensions.total, total.suspensions.unknown()), (3 * ROUND_MS, 1, 1));
     assert_eq!((total.excluded_ms, total.unseen_suspended_ms), (ROUND_MS, 3 * ROUND_MS), "only the miss was seen");
 }
@@ -147,9 +147,9 @@ fn a_gap_in_a_trace_does_not_prolong_a_suspension() {
 }
 
 #[test]
-fn a_member_that_is_suspended_only_in_the_trial_asks_to_return() {
+fn a_member_that_is_suspended_only_in_the_run_asks_to_return() {
     // An answer in the suspect round would already end the suspension.
     let (start, steps) = history_with("lenient", "A");
-    let mut trial = on_history(start, MILD);
-    assert_eq!(steps.iter().map(|step| advance(&mut trial, step, MILD)).collect::<Vec<_>>(), [0, 0, 1, 0]);
+    let mut run = on_history(start, MILD);
+    assert_eq!(steps.iter().map(|step| advance(&mut run, step, MILD)).collect::<Vec<_>>(), [0, 0, 1, 0]);
 }

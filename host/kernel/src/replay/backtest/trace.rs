@@ -19,7 +19,7 @@ use crate::{
 
 const SUPER: NodeId = NodeId([0xff; 32]);
 
-/// The nodes and times of an uptime trace. A trial gets its rounds one at a time.
+/// The nodes and times of an uptime trace. A run gets its rounds one at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Trace {
     /// The names of the nodes. Rounds refer to a node by its position here.
@@ -40,7 +40,7 @@ pub struct TraceRound {
 }
 
 impl Trace {
-    /// The name of a member of a trial on this trace.
+    /// The name of a member of a run on this trace.
     pub fn name(&self, node: &NodeId) -> &str {
         self.names.get(position(node)).map_or("", String::as_str)
     }

@@ -139,7 +139,7 @@ impl Library {
     /// The active policy of a slot, which is fetched and compiled at its first use.
     pub fn active(&self, state: &State, slot: Slot) -> Result<Option<PreparedPolicy>, Failure> {
         let Some((digest, row)) = state.active(slot) else { return Ok(None) };
-        // The lock is held while compiling, because the other trials need the same policy.
+        // The lock is held while compiling, because the other runs need the same policy.
         let mut prepared = self.prepared.lock();
         if let Some(policy) = prepared.get(&digest) {
             return Ok(Some(policy.clone()));

@@ -7,7 +7,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::Slot;
-use kernel::replay::backtest::{Score, Trial};
+use kernel::replay::backtest::{Run, Score};
 use kernel::replay::simulation::Rules;
 use serde_json::Value;
 
@@ -50,9 +50,9 @@ pub fn dry_run(
         return Ok(DryRun::Records(report.json(1_000), report.document(10).text()));
     }
     let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
-    let trial = Trial::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
-    let trials = plan.run(vec![trial], &mut history, &library)?;
-    let differences = trials.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
+    let run = Run::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
+    let runs = plan.run(vec![run], &mut history, &library)?;
+    let differences = runs.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run);
     let description = &candidate.row.description;
     let (name, version) = (non_empty(&description.name), non_empty(&description.version));
     let digest = candidate.digest.to_string();

@@ -15,7 +15,7 @@ const ATTEMPTS: usize = 20;
 /// The lowest priority.
 const NICENESS: i32 = 19;
 
-/// The selected part of history. After [`History::start_state`], it yields the steps of a trial.
+/// The selected part of history. After [`History::start_state`], it yields the steps of a run.
 pub struct History {
     api: ApiClient,
     excerpt: Excerpt,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::candidates::Candidate;
 use super::document::Document;
-use super::runner::TrialPair;
+use super::runner::RunPair;
 use super::{ACTIVE, Results};
 use crate::trace::TraceFile;
 
@@ -42,13 +42,13 @@ impl Entry {
 }
 
 impl Report {
-    pub fn new(source: Source, policies: Vec<Option<Candidate>>, trials: &[TrialPair], accepts: bool) -> Self {
+    pub fn new(source: Source, policies: Vec<Option<Candidate>>, runs: &[RunPair], accepts: bool) -> Self {
         let active = if matches!(source, Source::History { .. }) { ACTIVE } else { "default" };
-        let entries = policies.into_iter().zip(trials).map(|(policy, pair)| Entry {
+        let entries = policies.into_iter().zip(runs).map(|(policy, pair)| Entry {
             label: policy.as_ref().map_or(active, |policy| &policy.label).into(),
             policy,
             guarded: pair.guarded.score().clone(),
-            unguarded: pair.unguarded.as_ref().map(|trial| trial.score().clone()),
+            unguarded: pair.unguarded.as_ref().map(|run| run.score().clone()),
         });
         Self { source, entries: entries.collect(), accepts }
     }

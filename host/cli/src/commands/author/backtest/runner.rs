@@ -1,6 +1,6 @@
-//! Runs trials on several threads.
+//! Executes the runs of a backtest on several threads.
 //!
-//! All trials take one batch of steps before the next batch is read, so history is read once and never fills the
+//! All runs take one batch of steps before the next batch is read, so history is read once and never fills the
 //! memory.
 
 use std::cmp::Reverse;
@@ -10,54 +10,54 @@ use std::time::{Duration, Instant};
 
 use commands::failure::Failure;
 use kernel::policies::decide::{Fault, Policy, Slot};
-use kernel::replay::backtest::{Step, Trial};
+use kernel::replay::backtest::{Run, Step};
 use parking_lot::Mutex;
 
 use super::candidates::Library;
 use crate::progress_bar::ProgressBar;
 
-/// Most rounds in a batch: enough to keep a trial's state in the processor's cache, and few enough for a steady bar.
+/// Most rounds in a batch: enough to keep a run's state in the processor's cache, and few enough for a steady bar.
 const BATCH_ROUNDS: usize = 16;
 /// Most steps of any kind in a batch.
 const BATCH_STEPS: usize = 256;
 
-/// How trials are run.
+/// How the runs are executed.
 pub struct Plan {
     /// The number of rounds that the steps settle.
     pub rounds: u64,
     pub threads: Option<NonZeroUsize>,
-    /// Whether each trial also runs without the guard.
+    /// Whether each policy also runs without the guard.
     pub compares_guard: bool,
 }
 
-/// The trials of one policy.
-pub struct TrialPair {
-    pub guarded: Trial,
+/// The runs of one policy.
+pub struct RunPair {
+    pub guarded: Run,
     /// `None` while no round was suspect.
-    pub unguarded: Option<Trial>,
-    /// The time that the guarded trial needed for the last batch.
+    pub unguarded: Option<Run>,
+    /// The time that the guarded run needed for the last batch.
     cost: Duration,
 }
 
-/// The work of one trial in one batch.
+/// The work of one run in one batch.
 struct Job<'a> {
-    trial: &'a mut Trial,
+    run: &'a mut Run,
     /// The place for its copy without the guard, if one is still to be made.
-    fork: Option<&'a mut Option<Trial>>,
+    fork: Option<&'a mut Option<Run>>,
     cost: Option<&'a mut Duration>,
 }
 
 impl Plan {
     pub fn run(
         &self,
-        trials: Vec<Trial>,
+        runs: Vec<Run>,
         steps: &mut dyn Iterator<Item = Result<Step, Failure>>,
         library: &Library,
-    ) -> Result<Vec<TrialPair>, Failure> {
-        let mut pairs: Vec<TrialPair> =
-            trials.into_iter().map(|guarded| TrialPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
+    ) -> Result<Vec<RunPair>, Failure> {
+        let mut pairs: Vec<RunPair> =
+            runs.into_iter().map(|guarded| RunPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
         let mut bar = ProgressBar::new(self.rounds);
-        let is_running = |trial: &Trial| trial.score().rollback_round.is_none();
+        let is_running = |run: &Run| run.score().rollback_round.is_none();
         while pairs.iter().any(|pair| pair.unguarded.iter().chain([&pair.guarded]).any(is_running)) {
             let batch = next_batch(steps)?;
             if batch.is_empty() {
@@ -76,17 +76,17 @@ impl Plan {
     }
 
     /// The jobs of a batch. The slowest come first, so that the threads end at about the same time.
-    fn jobs<'a>(&self, pairs: &'a mut [TrialPair]) -> Vec<Job<'a>> {
-        let mut pairs: Vec<&mut TrialPair> = pairs.iter_mut().collect();
+    fn jobs<'a>(&self, pairs: &'a mut [RunPair]) -> Vec<Job<'a>> {
+        let mut pairs: Vec<&mut RunPair> = pairs.iter_mut().collect();
         pairs.sort_by_key(|pair| Reverse(pair.cost));
         let mut jobs = Vec::new();
-        for TrialPair { guarded, unguarded, cost } in pairs {
+        for RunPair { guarded, unguarded, cost } in pairs {
             let mut fork = None;
             match unguarded {
-                Some(trial) => jobs.push(Job { trial, fork: None, cost: None }),
+                Some(run) => jobs.push(Job { run, fork: None, cost: None }),
                 None => fork = self.compares_guard.then_some(unguarded),
             }
-            jobs.push(Job { trial: guarded, fork, cost: Some(cost) });
+            jobs.push(Job { run: guarded, fork, cost: Some(cost) });
         }
         jobs
     }
@@ -97,10 +97,10 @@ impl Job<'_> {
         let started = Instant::now();
         for step in batch {
             if let Some(fork) = self.fork.as_deref_mut() {
-                *fork = fork.take().or_else(|| self.trial.fork_without_guard(step));
-                fork.iter_mut().try_for_each(|trial| advance(trial, step, library))?;
+                *fork = fork.take().or_else(|| self.run.fork_without_guard(step));
+                fork.iter_mut().try_for_each(|run| advance(run, step, library))?;
             }
-            advance(self.trial, step, library)?;
+            advance(self.run, step, library)?;
         }
         if let Some(cost) = self.cost {
             *cost = started.elapsed();
@@ -119,13 +119,13 @@ fn next_batch(steps: &mut dyn Iterator<Item = Result<Step, Failure>>) -> Result<
     Ok(batch)
 }
 
-fn advance(trial: &mut Trial, step: &Step, library: &Library) -> Result<(), Failure> {
+fn advance(run: &mut Run, step: &Step, library: &Library) -> Result<(), Failure> {
     let active =
-        |slot| if step.is_round() && trial.runs_policies() { library.active(trial.state(), slot) } else { Ok(None) };
+        |slot| if step.is_round() && run.runs_policies() { library.active(run.state(), slot) } else { Ok(None) };
     let policies = [active(Slot::Ban)?, active(Slot::Reward)?];
     let [ban, reward] = policies.each_ref().map(|policy| policy.as_ref().map(|policy| policy as &dyn Policy));
     let mut failure = None;
-    trial.advance(step, &mut |inputs| {
+    run.advance(step, &mut |inputs| {
         let (settle, _log) = inputs.run(ban, reward, policy::engine_name());
         let mut faults = settle.ban.answer.fault().into_iter().chain(settle.reward.answer.fault());
         failure = faults.find(|fault| !fault.kind.is_deterministic()).map(machine_fault);

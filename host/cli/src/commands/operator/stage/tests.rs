@@ -84,7 +84,7 @@ fn staging_shows_which_candidate_was_removed() {
 }
 
 #[test]
-fn staging_shows_the_warnings_of_the_trial() {
+fn staging_shows_the_warnings_of_the_rehearsal() {
     let answer = StagedView { slot: "ban".into(), warnings: vec!["it fails".into()], ..StagedView::default() };
     assert!(staged_text(&answer).contains("\nwarning: it fails\n"));
 }

@@ -39,12 +39,12 @@ export const ban = (node) => ({
     const { settings } = await get("v1/settings");
     const roundMs = settings["round.interval_ms"];
     const rounds = Math.ceil(readLength(values, roundMs) / roundMs);
-    const trial = await send("POST", "v1/bans", { node: node.node, rounds, reason: "preview", dry_run: true });
+    const planned = await send("POST", "v1/bans", { node: node.node, rounds, reason: "preview", dry_run: true });
     const length = `${exactDuration(rounds * roundMs)} (${count(rounds, "round")})`;
     return {
       effect: await describeNode(
         node.node,
-        `This node is neither checked nor paid for ${length}, until about ${time(trial.until_ms)}.`,
+        `This node is neither checked nor paid for ${length}, until about ${time(planned.until_ms)}.`,
       ),
       async apply(reason, key) {
         const done = await send("POST", "v1/bans", { node: node.node, rounds, reason }, { key });

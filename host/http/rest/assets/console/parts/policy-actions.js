@@ -130,13 +130,13 @@ export const stage = (slot, active) => ({
     // The super might have another active policy by the confirmation, so the component is sent along.
     const config = checkJson(text.trim() || "{}");
     const component = file ?? (source === ACTIVE ? await download(active) : source);
-    const trial = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config);
-    const changes = html`<${ChangedValues} diff=${trial.diff} none=${NO_CHANGE} />
-      ${decidesRounds(slot) ? dryRunReport(trial) : SIGNING_DRY_RUN}`;
+    const candidate = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config);
+    const changes = html`<${ChangedValues} diff=${candidate.diff} none=${NO_CHANGE} />
+      ${decidesRounds(slot) ? dryRunReport(candidate) : SIGNING_DRY_RUN}`;
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.</p>
-        ${slot === "check" ? checkPreview(trial.diff, () => component, config) : changes}
-        <${Reasons} reasons=${trial.about.reasons} />`,
+        ${slot === "check" ? checkPreview(candidate.diff, () => component, config) : changes}
+        <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {
         const staged = await upload(`v1/policies/${slot}`, component, config);
         const removed = staged.removed ? ` It replaces the candidate ${policyName(staged.removed)}.` : "";

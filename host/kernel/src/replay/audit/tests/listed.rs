@@ -10,7 +10,7 @@ use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
 use crate::policies::PolicyRow;
 use crate::policies::decide::Slot;
-use crate::replay::backtest::{Score, Step, Trial};
+use crate::replay::backtest::{Run, Score, Step};
 use crate::replay::shadow::Shadow;
 use crate::replay::simulation::Rules;
 use crate::scripts::world::{World, policy};
@@ -125,12 +125,11 @@ fn a_backtest_of_a_stricter_policy_bans_a_listed_member_sooner() {
     let (cluster, first_sync) = Cluster::with_list();
     let score_of = |ban: &str| {
         let (start, entries) = cluster.history_from(first_sync);
-        let mut trial =
-            Trial::on_history(start, (policy(ban), &policy_row(ban)), Rules::default(), Score::new(13, 10_000));
+        let mut run = Run::on_history(start, (policy(ban), &policy_row(ban)), Rules::default(), Score::new(13, 10_000));
         for (index, command) in entries {
-            trial.advance(&Step::Entry(index, Box::new(command.clone())), &mut |inputs| decide(inputs, ban, REWARD));
+            run.advance(&Step::Entry(index, Box::new(command.clone())), &mut |inputs| decide(inputs, ban, REWARD));
         }
-        trial.score().total()
+        run.score().total()
     };
     let (active, strict) = (score_of(BAN), score_of(STRICT));
     assert_eq!([&active, &strict].map(|score| (score.suspensions.total, score.bans.total)), [(0, 1); 2]);

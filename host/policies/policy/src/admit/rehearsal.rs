@@ -11,8 +11,8 @@ use kernel::policies::columns::Inputs;
 use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
 use kernel::{Digest, Settings};
 
-/// The usual time limit of a trial. Only reward policies with memory need all of it.
-pub const TRIAL_TIME: Duration = Duration::from_secs(1);
+/// The usual time limit of a rehearsal. Only reward policies with memory need all of it.
+pub const REHEARSAL_TIME: Duration = Duration::from_secs(1);
 
 /// The time of the last round of each run: midnight UTC on 1 July 2027. It begins a month, and it is a multiple of 7
 /// and of 30 days, so most periods end there.
@@ -30,19 +30,19 @@ const FEW_MEMBERS: usize = 10;
 const HEALTHY_ROW: usize = 1;
 
 /// A policy, and the cluster in which it would run.
-pub struct Trial<'a> {
+pub struct SyntheticRehearsal<'a> {
     pub slot: Slot,
     pub policy: &'a dyn Policy,
     /// Canonical JSON.
     pub config: &'a str,
     pub settings: &'a Settings,
-    /// The class of each member. Without any, the trial has ten members of class 0.
+    /// The class of each member. Without any, the rehearsal has ten members of class 0.
     pub classes: &'a [u32],
 }
 
-/// A fault in a trial. Its text names the limit, the figures and the cure.
+/// A fault in a rehearsal. Its text names the limit, the figures and the cure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TrialFault {
+pub struct RehearsalFault {
     pub fault: Fault,
     /// Rounds that the policy had run, including the one that failed.
     pub rounds: u64,
@@ -50,9 +50,9 @@ pub struct TrialFault {
     pub members: usize,
 }
 
-impl Trial<'_> {
-    /// The first deterministic fault. No call starts after `time`. Slots that decide no rounds have no trial.
-    pub fn run(&self, time: Duration) -> Option<TrialFault> {
+impl SyntheticRehearsal<'_> {
+    /// The first deterministic fault. No call starts after `time`. Slots that decide no rounds have no rehearsal.
+    pub fn run(&self, time: Duration) -> Option<RehearsalFault> {
         let deadline = Instant::now() + time;
         let all = if self.classes.is_empty() { &[0; FEW_MEMBERS][..] } else { self.classes };
         let few: Vec<u32> = all.iter().step_by(all.len().div_ceil(FEW_MEMBERS)).copied().collect();
@@ -63,7 +63,7 @@ impl Trial<'_> {
         runs.find_map(|(classes, rounds)| self.run_until_pay_day(classes, rounds, deadline))
     }
 
-    fn run_until_pay_day(&self, classes: &[u32], rounds: u64, deadline: Instant) -> Option<TrialFault> {
+    fn run_until_pay_day(&self, classes: &[u32], rounds: u64, deadline: Instant) -> Option<RehearsalFault> {
         let (mut inputs, interval_ms) = (self.first_inputs(classes), self.settings.interval_ms);
         for round in 1..=rounds {
             if Instant::now() >= deadline {
@@ -81,7 +81,7 @@ impl Trial<'_> {
             match memory {
                 Ok(memory) => inputs.memory = memory,
                 Err(fault) if fault.kind.is_deterministic() => {
-                    return Some(TrialFault { fault, rounds: round, interval_ms, members: classes.len() });
+                    return Some(RehearsalFault { fault, rounds: round, interval_ms, members: classes.len() });
                 }
                 // A timeout may come from this machine. As in a cluster, the memory stays.
                 Err(_) => {}
@@ -109,11 +109,11 @@ impl Trial<'_> {
     }
 }
 
-impl fmt::Display for TrialFault {
+impl fmt::Display for RehearsalFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "in a trial with {}, the policy failed after {} ({}): {}. A round with a fault decides nothing. ",
+            "in a rehearsal with {}, the policy failed after {} ({}): {}. A round with a fault decides nothing. ",
             pluralize(&self.members, "member", "members"),
             pluralize(&self.rounds, "round", "rounds"),
             format_duration(self.rounds * self.interval_ms),
@@ -167,8 +167,9 @@ mod tests {
     fn run(classes: &[u32], points_member: u64, time: Duration) -> Option<String> {
         let policy = DailyPay(Description { memory_bytes: 4, ..Description::default() });
         let settings = Settings { points_member, interval_ms: 10_000, ..Settings::default() };
-        let trial = Trial { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes };
-        trial.run(time).map(|fault| fault.to_string())
+        let rehearsal =
+            SyntheticRehearsal { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes };
+        rehearsal.run(time).map(|fault| fault.to_string())
     }
 
     const LONG: Duration = Duration::from_secs(3_600);
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_ends_when_its_time_is_over() {
+    fn a_rehearsal_ends_when_its_time_is_over() {
         assert_eq!(run(&[1], 0, Duration::ZERO), None);
     }
 }

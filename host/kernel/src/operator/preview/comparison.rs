@@ -52,7 +52,7 @@ pub(super) fn effects(state: &State, now: &Settings, next: &Settings) -> Vec<Set
 fn run(state: &State, settings: &Settings) -> State {
     let mut copy = state.clone();
     let fx = &mut Effects::new(state.meta.applied, Mode::Simulated);
-    // A signed request delays a removal by at most a day, so the trial looks past its expiry.
+    // A signed request delays a removal by at most a day, so the comparison looks past its expiry.
     copy.meta.stamp_ms = copy.meta.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS);
     copy.meta.settings_next = Some((RoundId(0), settings.clone()));
     for _ in 0..2 {
