@@ -12,7 +12,7 @@
 #[path = "../../../host/policies/policy/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
-#[path = "../../../host/roles/node/src/tests/rest/event_source.rs"]
+#[path = "../../api/src/event_source.rs"]
 mod event_source;
 
 mod address_filter;

@@ -181,8 +181,6 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "validator",
             "supernode",
             "routes",
-            // Only for tests.
-            "commands",
         ],
     ),
     ("host/commands", &["kernel", "wire", "store", "config", "api", "net", "rest", "notify", "server", "follower"]),
@@ -244,6 +242,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("tests/tidy", &[]),
     ("tests/misbehave", &["pingward-sdk"]),
     ("tests/sim", &["kernel", "wire", "store", "raft", "config", "api", "net", "follower"]),
+    ("tests/api", &[ANY_HOST_CRATE]),
     ("tests/cluster", &[ANY_HOST_CRATE]),
     ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes"]),
 ];

@@ -2,12 +2,13 @@
 
 use axum::body::Body;
 use axum::http::Request;
+use http_body_util::BodyExt as _;
 use rest::App;
 use rest::access::AdminAuth;
 use serde_json::{Value, json};
+use tower::ServiceExt as _;
 
 use super::*;
-use crate::tests::rest::rig::ask;
 
 /// Sends the request of a `pingward cluster` command to a super, until a busy machine no longer prevents it.
 async fn run_command(node: &Node, command: &str) -> Value {
@@ -22,11 +23,13 @@ async fn run_command(node: &Node, command: &str) -> Value {
     let router = App::new(node.context(), AdminAuth::with_token("secret")).router();
     loop {
         let request = Request::post(&path).header("authorization", "Bearer secret");
-        let answer = ask(&router, request.body(Body::from(body.to_string())).unwrap()).await;
-        if answer.status.is_success() {
-            return answer.json();
+        let response = router.clone().oneshot(request.body(Body::from(body.to_string())).unwrap()).await.unwrap();
+        let (head, body) = response.into_parts();
+        let answer: Value = serde_json::from_slice(&body.collect().await.unwrap().to_bytes()).unwrap();
+        if head.status.is_success() {
+            return answer;
         }
-        assert!(["not_caught_up", "unreachable", "quorum"].contains(&answer.code().as_str()), "{}", answer.text);
+        assert!(["not_caught_up", "unreachable", "quorum"].contains(&answer["code"].as_str().unwrap()), "{answer}");
         tokio::time::sleep(POLL).await;
     }
 }

@@ -36,7 +36,7 @@ async fn responses_of_every_role_match_the_description() {
         wait_until_stored(node, digest).await;
     }
 
-    let api = serde_json::to_value(crate::tests::description::openapi()).unwrap();
+    let (_, api) = read(supernode, "/openapi.json").await;
     let member = follower.context().node.to_string();
     let paths = api["paths"].as_object().unwrap().iter().filter(|(_, item)| item["get"].is_object());
     let paths = paths.map(|(path, _)| {

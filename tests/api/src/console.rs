@@ -15,7 +15,7 @@ async fn every_file_of_the_console_is_served_with_a_tag_and_a_strict_policy() {
     let get = |path: &str, tag: &str| {
         ask(&router, Request::get(path).header("if-none-match", tag).body(Body::empty()).unwrap())
     };
-    let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../http/rest/assets");
+    let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/http/rest/assets");
     let files = [".js", ".css", ".svg"].map(|suffix| test_support::files(&assets.join("console"), suffix)).concat();
     let mut routes = vec!["/".to_owned()];
     routes.extend(files.iter().map(|file| format!("/{}", file.strip_prefix(&assets).unwrap().display())));

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::StartOptions;
+use node::StartOptions;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -54,7 +54,7 @@ impl Setup {
     }
 
     async fn start(&self) -> anyhow::Result<Node> {
-        crate::start(self.config.clone(), StartOptions::default()).await
+        node::start(self.config.clone(), StartOptions::default()).await
     }
 }
 

@@ -1,4 +1,6 @@
 //! Tests of the API, mostly without a socket: every route, every error, and that errors have no effect.
+#![cfg(test)]
+#![forbid(unsafe_code)]
 
 mod approvals;
 mod backup;
@@ -7,6 +9,7 @@ mod claims;
 mod cluster;
 mod console;
 mod decisions;
+mod description;
 mod differences;
 mod earlier_levels;
 mod earnings;
@@ -40,7 +43,7 @@ mod pool;
 mod problems;
 mod reach;
 mod reads;
-pub(super) mod rig;
+mod rig;
 mod rights;
 mod short_ids;
 mod socket;

@@ -18,7 +18,7 @@ use supernode::connected_followers::ConnectedFollowers;
 use wire::message::{FollowerStatus, PolicyName, ScheduledPolicy, SlotPolicies};
 
 use super::rig::{Rig, TOKEN, ask, follower, key};
-use crate::tests::description::openapi;
+use crate::description::openapi;
 
 /// The fields of an object, sorted.
 fn fields(value: &Value) -> Vec<&str> {

@@ -19,7 +19,7 @@ use test_support::openapi::{check_value, described_content, schema};
 use wire::message::{CheckLine, FollowerStatus, OwnChecks};
 
 use super::rig::{Rig, key};
-use crate::tests::description::{openapi, openapi_text};
+use crate::description::{openapi, openapi_text};
 
 fn api_description() -> Value {
     serde_json::from_str(&openapi_text(&openapi())).unwrap()
@@ -153,9 +153,9 @@ fn every_key_and_digest_has_a_pattern() {
 #[test]
 fn the_names_of_described_types_are_unique() {
     let mut names = BTreeSet::new();
-    let host = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for folder in ["http/api", "http/rest", "http/routes", "roles/records", "roles/node"] {
-        for path in test_support::files(&host.join(folder).join("src"), ".rs") {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for folder in ["host/http/api", "host/http/rest", "host/http/routes", "host/roles/records", "tests/api"] {
+        for path in test_support::files(&root.join(folder).join("src"), ".rs") {
             let text = std::fs::read_to_string(&path).unwrap();
             for item in text.split("ToSchema)]\n").skip(1) {
                 let word_after = |start: &str| {
@@ -300,6 +300,6 @@ async fn the_data_of_every_event_matches_its_schema() {
 
 #[test]
 fn the_checked_in_description_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../http/rest/assets/openapi.json");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host/http/rest/assets/openapi.json");
     test_support::assert_snapshot("openapi", &path, &openapi_text(&openapi()));
 }
