@@ -1,8 +1,8 @@
 //! Backs up a cluster to a file and restores it, also on another super.
 
 use cluster::kit::{
-    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, seal_record, start_super, until,
-    wait_for_round, wait_until_paid_again,
+    Process, Site, assert_good_standing, get, last_round, run, run_err, run_ok, seal_record, start_super, stretched,
+    until, wait_for_round, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -71,9 +71,10 @@ fn another_super_restores_a_backup() {
     wait_for_round(&new.api, restored["round"].as_u64().unwrap() + 3);
     let settings = get(&new.api, "/v1/settings");
     assert_eq!(settings["settings"]["guardrails.probation_rounds"], 7, "{settings}");
-    assert_eq!((&settings["settings"]["round.interval_ms"], &settings["next"]), (&500.into(), &Value::Null));
+    assert_eq!((&settings["settings"]["round.interval_ms"], &settings["next"]), (&stretched(500).into(), &Value::Null));
     super_2.wait_for_line("the settings that differ", |line| {
-        line.contains("config file differs") && line.contains("pingward cluster set round.interval_ms 700")
+        line.contains("config file differs")
+            && line.contains(&format!("pingward cluster set round.interval_ms {}", stretched(700)))
     });
     super_2.wait_for_line("which policy applies", |line| line.contains("policy stage reward builtin:reward-flat"));
     assert!(get(&new.api, "/v1/policies").to_string().contains("\"points_per_round\":10"));

@@ -1,8 +1,8 @@
 //! Bans, returns and claims of followers.
 
 use cluster::kit::{
-    Site, assert_good_standing, find_member, get, get_round, last_round, start_super, until, wait_for_more_than,
-    wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    Site, assert_good_standing, find_member, get, get_round, last_round, start_super, stretched, until,
+    wait_for_more_than, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use serde_json::Value;
 
@@ -31,7 +31,8 @@ fn presence(api: &str, number: u64, name: &str) -> Value {
 #[test]
 fn killed_follower_is_banned_by_its_policy_and_returns_on_probation() {
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 1_000, &format!("ping_timeout_ms = 500\n{POLICY}"));
+    let site =
+        Site::of_super(folder.path(), "super-1", 1_000, &format!("ping_timeout_ms = {}\n{POLICY}", stretched(500)));
     let (steady, victim) =
         (Site::of_follower(folder.path(), "steady", &site), Site::of_follower(folder.path(), "victim", &site));
     let super_process = site.start();

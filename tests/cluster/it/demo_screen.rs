@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Instant;
 
-use cluster::kit::{TIMEOUT, program, until};
+use cluster::kit::{TIMEOUT, program, stretched, until};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Runs the demo, and then reports its exit code and whether the terminal's settings are the same as before.
@@ -34,7 +34,8 @@ impl Window {
         let (term, program) = (format!("TERM={term}"), program());
         let mut arguments = vec!["new-session", "-d", "-x", "80", "-y", "24", "env", &term, "sh", "run.sh"];
         arguments.extend([program.to_str().unwrap(), "demo", "--rest", "127.0.0.1:0", "--validators", "0"]);
-        arguments.extend(["--flaky", "0", "--round-ms", "500"]);
+        let round_ms = stretched(500).to_string();
+        arguments.extend(["--flaky", "0", "--round-ms", &round_ms]);
         arguments.extend(more);
         window.tmux(&arguments);
         Some(window)

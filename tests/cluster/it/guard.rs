@@ -2,15 +2,15 @@
 
 use cluster::kit::strikes::{STRICT, followers_with_strikes};
 use cluster::kit::{
-    Site, assert_accounts_balance, find_member, get, get_round, last_round, start_followers, until, wait_for_round,
-    wait_for_rounds,
+    Site, assert_accounts_balance, find_member, get, get_round, last_round, start_followers, stretched, until,
+    wait_for_round, wait_for_rounds,
 };
 use rustix::process::Signal;
 
 #[test]
 fn loss_of_a_third_does_not_affect_others_and_can_be_accepted() {
     let folder = tempfile::tempdir().unwrap();
-    let config = format!("ping_timeout_ms = 1000\nsuspect_share_bp = 3000\nsuspect_min = 3\n{STRICT}");
+    let config = format!("ping_timeout_ms = {}\nsuspect_share_bp = 3000\nsuspect_min = 3\n{STRICT}", stretched(1_000));
     let site = Site::of_super(folder.path(), "super-1", 2_000, &config);
     let _super = site.start();
     let mut followers = start_followers(&site, folder.path(), 9);

@@ -4,7 +4,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use cluster::kit::{Process, Site, TIMEOUT, program, try_get, until, wait_for_rounds};
+use cluster::kit::{Process, Site, TIMEOUT, program, stretched, try_get, until, wait_for_rounds};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -20,7 +20,10 @@ fn configure(folder: &Path) -> [Site; 4] {
              [cluster]\nauto_join = true\nsupers = {supers:?}\n"
         );
         if role == "super" {
-            text += &format!("validators = {validators:?}\nheartbeat_ms = 100\n[round]\ninterval_ms = 1000\n");
+            text += &format!(
+                "validators = {validators:?}\nheartbeat_ms = 100\n[round]\ninterval_ms = {}\n",
+                stretched(1_000)
+            );
         }
         std::fs::write(folder.join("node.toml"), text).unwrap();
     }

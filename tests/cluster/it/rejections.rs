@@ -4,7 +4,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use cluster::kit::{
     Site, assert_good_standing, find_member, free_port, last_round, repository_file, run_err, run_ok, start_super,
-    until, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
+    stretched, until, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid, wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -145,13 +145,13 @@ fn reload_reports_applied_and_pending_changes() {
     let follower = Site::of_follower(folder.path(), "f-1", &site);
     let follower_process = follower.start();
     site.edit_config("name = \"super-1\"", "name = \"another\"");
-    site.edit_config("interval_ms = 500", "interval_ms = 600");
+    site.edit_config(&format!("interval_ms = {}", stretched(500)), "interval_ms = 6000");
     process.signal(Signal::HUP);
     let pending = process.wait_for_line("the changes that need a restart", |line| {
         line.contains("restart the node to apply these changes")
     });
     assert!(pending.contains("node.name") && !pending.contains("listen"), "{pending}");
-    process.wait_for_line("the changed setting", |line| line.contains("round.interval_ms = 600"));
+    process.wait_for_line("the changed setting", |line| line.contains("round.interval_ms = 6000"));
     process.wait_for_line("that the file was reloaded", |line| {
         line.contains("config file reloaded") && line.contains("settings=1")
     });

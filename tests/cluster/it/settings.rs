@@ -1,9 +1,10 @@
 //! A mistyped setting causes a warning and no permanent damage, and can be undone.
 
 use cluster::kit::{
-    Site, assert_good_standing, find_member, get, get_round, last_round, run, start_followers, start_super, until,
-    wait_for_round, wait_for_rounds, wait_until_paid, wait_until_paid_again,
+    Site, assert_good_standing, find_member, get, get_round, last_round, run, start_followers, start_super, stretched,
+    until, wait_for_round, wait_for_rounds, wait_until_paid, wait_until_paid_again,
 };
+use kernel::base::format::format_duration;
 use serde_json::Value;
 
 /// Changes a setting. Without a terminal, the command does not ask for confirmation. Returns its warnings.
@@ -49,11 +50,14 @@ fn round_of_an_hour_ends_when_the_interval_is_restored() {
     let (site, _super) = start_super(folder.path(), "");
     let _followers = start_followers(&site, folder.path(), 2);
     let warning = change_setting(&site, "round.interval_ms", "3600000");
-    assert!(warning.contains("A round takes 1 h instead of 500 ms"), "{warning}");
+    assert!(
+        warning.contains(&format!("A round takes 1 h instead of {}", format_duration(stretched(500)))),
+        "{warning}"
+    );
     wait_for_setting(&site, "round.interval_ms", 3_600_000);
     let long_round = last_round(&site.api) + 1;
 
-    change_setting(&site, "round.interval_ms", "500");
+    change_setting(&site, "round.interval_ms", &stretched(500).to_string());
     wait_for_round(&site.api, long_round + 3);
     for name in ["f-1", "f-2"] {
         assert_good_standing(&site.api, name);
@@ -73,6 +77,6 @@ fn a_shorter_interval_applies_although_the_long_round_is_settled_already() {
     let _follower = follower.start();
     until("the follower to join", || find_member(&site.api, "f-1"));
 
-    change_setting(&site, "round.interval_ms", "500");
+    change_setting(&site, "round.interval_ms", &stretched(500).to_string());
     wait_until_paid(&site.api, "f-1");
 }

@@ -1,6 +1,6 @@
 //! An operator swaps policies with one command, or by their name.
 
-use cluster::kit::{Site, get, run, start_group, start_super, until, wait_for_round};
+use cluster::kit::{Site, get, run_with_leader, start_group, start_super, until, wait_for_round};
 use serde_json::Value;
 
 fn stage(site: &Site, ban: u32, options: &[&str]) -> Value {
@@ -64,7 +64,7 @@ fn a_super_that_is_down_does_not_prevent_a_swap() {
     until("three supers with the policy", || slot(&site)["active"]["replicas"].get(2).cloned());
     running.pop().unwrap().stop();
     let command = ["policy", "stage", "ban", "--policy-config", r#"{"ban":40}"#, "--activate", "--emergency"];
-    let done = run(&site.folder, &command);
+    let done = run_with_leader(&site.folder, &command);
     let notes = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success() && notes.contains("super-3; see `pingward policy status`"), "{notes}");
     wait_until_active(&site, 40);

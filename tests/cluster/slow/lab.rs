@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
-use cluster::kit::{Process, free_address, program, until};
+use cluster::kit::{Process, free_address, program, repeat_during_elections, stretched, until};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -14,9 +14,8 @@ use tempfile::TempDir;
 use crate::manual::Shell;
 
 pub const SUPERS: [&str; 3] = ["super-1", "super-2", "super-3"];
-/// Short rounds, and a ban policy that ignores the pings that a busy machine misses.
-const CLUSTER_SETTINGS: &str =
-    "--set round.interval_ms=500 --set 'policy.ban.config={ warn = 9000, suspend = 9001, ban = 9002 }'";
+/// A ban policy that ignores the pings that a busy machine misses.
+const MILD_BANS: &str = "--set 'policy.ban.config={ warn = 9000, suspend = 9001, ban = 9002 }'";
 
 /// Each node has a folder with its name. Commands without `--api` go to `super-1`.
 pub struct Lab {
@@ -47,7 +46,8 @@ impl Lab {
     /// Creates the cluster, and waits until all supers vote. `options` are further options of `init` and `join`.
     pub fn start_supers(&mut self, options: &str) {
         let (grpc, rest) = (free_address(), &self.addresses["super-1"]);
-        self.run(&format!("pingward init --dir super-1 --grpc {grpc} --rest {rest} {CLUSTER_SETTINGS} {options}"));
+        let settings = format!("--set round.interval_ms={} {MILD_BANS}", stretched(500));
+        self.run(&format!("pingward init --dir super-1 --grpc {grpc} --rest {rest} {settings} {options}"));
         self.start("super-1");
         self.wait_for_success("pingward health");
         for (at, name) in SUPERS.iter().enumerate().skip(1) {
@@ -121,12 +121,12 @@ impl Lab {
 
     /// Types a line that must succeed. Returns its output.
     pub fn run(&mut self, line: &str) -> String {
-        self.repeat_during_elections(line, |code, _| code == 0)
+        self.run_expecting(line, |code, _| code == 0)
     }
 
     /// Types a line that must fail with this text, which normally is an error code.
     pub fn refused(&mut self, line: &str, why: &str) {
-        self.repeat_during_elections(line, |code, printed| code == 1 && printed.contains(why));
+        self.run_expecting(line, |code, printed| code == 1 && printed.contains(why));
     }
 
     /// Signs a request without a connection, and requires that the supers refuse it. With a connection, the command
@@ -137,11 +137,11 @@ impl Lab {
         self.refused("pingward submit request.json", why);
     }
 
-    /// A busy machine can cause an election at any time. A person would then repeat the command.
-    fn repeat_during_elections(&mut self, line: &str, is_expected: impl Fn(i32, &str) -> bool) -> String {
-        let (code, printed) = until(&format!("a leader for `{line}`"), || {
-            Some(self.shell.run_line(line)).filter(|(code, printed)| *code == 0 || !printed.contains("no_leader"))
-        });
+    fn run_expecting(&mut self, line: &str, is_expected: impl Fn(i32, &str) -> bool) -> String {
+        let (code, printed) = repeat_during_elections(
+            || self.shell.run_line(line),
+            |(code, printed)| (*code != 0).then(|| printed.clone()),
+        );
         assert!(is_expected(code, &printed), "`{line}` ended with {code}:\n{printed}");
         printed
     }

@@ -3,7 +3,7 @@
 use cluster::kit::ban_policy::{active_digest, check_replacements, policy_config, policy_of_round, set_policy};
 use cluster::kit::{
     Process, Site, find_member, get, get_round, last_round, program, repository_file, run_err, start_demo,
-    start_followers, try_get, until, wait_for_round,
+    start_followers, stretched, try_get, until, wait_for_round,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -13,7 +13,8 @@ use crate::bombs;
 #[test]
 fn policy_change_with_two_hundred_followers_loses_no_ping_and_no_stream() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, api) = start_demo(folder.path(), "--followers 200 --flaky 0 --validators 0 --round-ms 2000");
+    let (mut demo, api) =
+        start_demo(folder.path(), &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(2_000)));
     let all_up = |number: u64| {
         let round = get_round(&api, number);
         (round["up"].as_u64(), round["down"].as_u64(), round["unknown"].as_u64())

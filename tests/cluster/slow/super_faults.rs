@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use cluster::kit::strikes::{STRICT, followers_with_strikes};
-use cluster::kit::{Site, assert_accounts_balance, get, start_demo, start_followers, until, wait_for_rounds};
+use cluster::kit::{
+    Site, assert_accounts_balance, get, start_demo, start_followers, stretched, until, wait_for_rounds,
+};
 use rustix::process::Signal;
 
 /// Pauses the super for five seconds, up to four times, until there are two suspect rounds. No follower may get a
@@ -22,10 +24,10 @@ fn check_paused_super(interval_ms: u64) {
         // directly after its answer, and the next one begins after the full interval. So a pause that begins 3/10 of an
         // interval after a settlement usually overlaps pings of the next round. If it does not, try another pause.
         wait_for_rounds(&site.api, 1);
-        std::thread::sleep(Duration::from_millis(interval_ms * 3 / 10));
+        std::thread::sleep(Duration::from_millis(stretched(interval_ms) * 3 / 10));
         process.signal(Signal::STOP);
         // The pause must have a fixed length, so there is no condition to wait for.
-        std::thread::sleep(Duration::from_secs(5));
+        std::thread::sleep(Duration::from_millis(stretched(5_000)));
         process.signal(Signal::CONT);
         wait_for_rounds(&site.api, 3);
         assert_eq!(followers_with_strikes(&site.api), Vec::<String>::new(), "after pause {pause}");
@@ -50,7 +52,8 @@ fn paused_super_causes_no_strikes_with_ten_second_rounds() {
 #[test]
 fn faults_in_a_group_of_three_cause_no_strikes() {
     let folder = tempfile::tempdir().unwrap();
-    let (mut demo, _) = start_demo(folder.path(), "--supers 3 --followers 4 --flaky 0 --round-ms 2000");
+    let (mut demo, _) =
+        start_demo(folder.path(), &format!("--supers 3 --followers 4 --flaky 0 --round-ms {}", stretched(2_000)));
     demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
     demo.type_and_expect("kill super-1", &["killed super-1", "2 of 3 supers continue"]);
     // The status contains the address of a running super.

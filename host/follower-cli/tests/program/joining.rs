@@ -11,7 +11,7 @@ use net::keys::NodeKey;
 use node::StartOptions;
 use supernode::SuperPart;
 use supernode::group::Group;
-use test_cluster::kit::{Process, TIMEOUT};
+use test_cluster::kit::{Process, TIMEOUT, stretched};
 
 use crate::{embed, program, run, run_ok};
 
@@ -22,7 +22,8 @@ struct Cluster {
 
 impl Cluster {
     async fn start(dir: &Path) -> Self {
-        let settings = Settings { interval_ms: 1_000, ping_timeout_ms: 500, ..Settings::default() };
+        let settings =
+            Settings { interval_ms: stretched(1_000), ping_timeout_ms: stretched(500), ..Settings::default() };
         let config = Config { settings, ..Config::in_memory(Role::Super, "super-1", &dir.join("super-1")) };
         let super_1 = node::start(config, StartOptions::default()).await.unwrap();
         let group = super_1.context().part::<SuperPart>().unwrap().group.clone();

@@ -88,6 +88,8 @@ pub fn check_format(number: u32) {
     let format = formats_folder().join(number.to_string());
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "");
+    // The config must not change the stored settings.
+    site.edit_config(&format!("interval_ms = {}", super::stretched(500)), "interval_ms = 500");
     let running = start(&format, &site);
     let was = expected(&format, "rounds");
     let rounds = get(&site.api, "/v1/rounds?after=0&limit=1000");

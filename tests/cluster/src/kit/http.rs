@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use serde_json::Value;
 
-use super::{TIMEOUT, until};
+use super::{TIMEOUT, repeat_during_elections, until};
 
 /// A free loopback port, below the range for outgoing connections. Such a connection could take a port of that range
 /// before a node uses it, or while the node is down.
@@ -70,7 +70,8 @@ pub fn request(api: &str, method: &str, path: &str, headers: &[(&str, &str)], bo
 /// Sends a GET request that must return status 200.
 #[track_caller]
 pub fn get(api: &str, path: &str) -> Value {
-    let answer = request(api, "GET", path, &[], b"").unwrap_or_else(|error| panic!("GET {path}: {error}"));
+    let send = || request(api, "GET", path, &[], b"").unwrap_or_else(|error| panic!("GET {path}: {error}"));
+    let answer = repeat_during_elections(send, |answer| (answer.status != 200).then(|| answer.text.clone()));
     assert_eq!(answer.status, 200, "GET {path}: {}", answer.text);
     answer.json
 }

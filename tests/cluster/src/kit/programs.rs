@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use super::repeat_during_elections;
+
 const PROGRAM: &str = "pingward-under-test";
 
 /// The program under test.
@@ -46,10 +48,16 @@ pub fn run(folder: &Path, arguments: &[&str]) -> Output {
         .unwrap()
 }
 
+/// Like [`run`], but repeats the command during elections.
+pub fn run_with_leader(folder: &Path, arguments: &[&str]) -> Output {
+    let failure = |output: &Output| (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into());
+    repeat_during_elections(|| run(folder, arguments), failure)
+}
+
 /// Runs a command that must succeed. Returns its standard output.
 #[track_caller]
 pub fn run_ok(folder: &Path, arguments: &[&str]) -> String {
-    let output = run(folder, arguments);
+    let output = run_with_leader(folder, arguments);
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "pingward {arguments:?} ended with {}\n{out}\n{err}", output.status);
     out.to_string()
@@ -58,7 +66,7 @@ pub fn run_ok(folder: &Path, arguments: &[&str]) -> String {
 /// Runs a command that must fail. Returns its exit code and standard error.
 #[track_caller]
 pub fn run_err(folder: &Path, arguments: &[&str]) -> (i32, String) {
-    let output = run(folder, arguments);
+    let output = run_with_leader(folder, arguments);
     let err = String::from_utf8_lossy(&output.stderr).to_string();
     assert!(!output.status.success(), "pingward {arguments:?} should have failed\n{err}");
     (output.status.code().unwrap_or(-1), err)

@@ -6,7 +6,7 @@ use std::slice::from_ref;
 
 use serde_json::Value;
 
-use super::{Process, free_address, free_port, program, run, run_ok, try_get, until, wait_until_paid};
+use super::{Process, free_address, free_port, program, run, run_ok, stretched, try_get, until, wait_until_paid};
 
 /// A node in its own folder, with `node.toml`, key and data.
 #[derive(Clone, Debug)]
@@ -27,11 +27,11 @@ impl Site {
         Self { name: name.into(), folder, api: format!("http://{}", free_address()), grpc: free_address().to_string() }
     }
 
-    /// Writes the config of a super. `more` is TOML that continues the section `[round]`.
+    /// Writes the config of a super, with [`stretched`] rounds. `more` is TOML that continues the section `[round]`.
     pub fn of_super(parent: &Path, name: &str, interval_ms: u64, more: &str) -> Self {
         let site = Self::new(parent, name);
         site.configure("super", from_ref(&site.grpc));
-        site.add_config(&format!("[round]\ninterval_ms = {interval_ms}\n{more}"));
+        site.add_config(&format!("[round]\ninterval_ms = {}\n{more}", stretched(interval_ms)));
         site
     }
 
@@ -117,7 +117,7 @@ impl Site {
 /// Starts `super-1` with the shortest rounds, of half a second. `more` is TOML that continues the section `[round]`.
 pub fn start_super(parent: &Path, more: &str) -> (Site, Process) {
     // The longest allowed timeout also raises the delay at which a busy machine makes a round suspect.
-    let site = Site::of_super(parent, "super-1", 500, &format!("ping_timeout_ms = 250\n{more}"));
+    let site = Site::of_super(parent, "super-1", 500, &format!("ping_timeout_ms = {}\n{more}", stretched(250)));
     let process = site.start();
     (site, process)
 }
@@ -156,10 +156,14 @@ pub fn start_followers(site: &Site, parent: &Path, count: usize) -> Vec<(Site, P
 /// Starts the demo with these options, which white space separates. Returns it and the URL of its API.
 /// With `--followers`, those are the only members, unless the options have `--listed` too.
 pub fn start_demo(folder: &Path, options: &str) -> (Process, String) {
+    let round_ms = stretched(1_000).to_string();
     let mut arguments: Vec<_> =
         ["demo", "--rest", "127.0.0.1:0"].into_iter().chain(options.split_whitespace()).collect();
     if arguments.contains(&"--followers") && !arguments.contains(&"--listed") {
         arguments.extend(["--listed", "0"]);
+    }
+    if !arguments.contains(&"--round-ms") {
+        arguments.extend(["--round-ms", &round_ms]);
     }
     let demo = Process::start("demo", folder, &arguments);
     let line = demo.wait_for_line("its address", |line| line.contains("http://"));

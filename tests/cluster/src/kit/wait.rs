@@ -52,6 +52,24 @@ pub fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// Whether a failure, as a command or the API words it, can come from an election or a delay on a busy machine.
+fn is_temporary(failure: &str) -> bool {
+    ["no_leader", "outcome_unknown"].iter().any(|code| failure.contains(code))
+}
+
+/// Repeats a request while its answer [`is_temporary`], as a person would. After the timeout, returns the last answer.
+/// `failure` gives the text of an answer that is no success.
+pub fn repeat_during_elections<T>(mut request: impl FnMut() -> T, failure: impl Fn(&T) -> Option<String>) -> T {
+    let mut attempts = Attempts::new("a leader", TIMEOUT);
+    loop {
+        let answer = request();
+        match (failure(&answer), attempts.next_pause()) {
+            (Some(text), Ok(pause)) if is_temporary(&text) => sleep(pause),
+            _ => return answer,
+        }
+    }
+}
+
 /// Like [`until`], for asynchronous code. A timeout is an error.
 pub async fn until_async<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> Result<T> {
     let mut attempts = Attempts::new(what, TIMEOUT);
@@ -95,6 +113,19 @@ pub fn until_event<T>(api: &str, what: &str, mut ask: impl FnMut() -> Option<T>)
                 events = None;
                 sleep(pause);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_temporary_failures_are_repeated() {
+        for last in [None, Some("unknown_node")] {
+            let mut answers = [Some("no_leader"), Some("outcome_unknown"), last].into_iter();
+            assert_eq!(repeat_during_elections(|| answers.next().unwrap(), |answer| answer.map(Into::into)), last);
         }
     }
 }

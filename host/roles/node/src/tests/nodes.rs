@@ -9,7 +9,7 @@ use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, 
 use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::policies::decide::Slot;
-use kernel::testing::{self, PolicyUpload};
+use kernel::testing::PolicyUpload;
 use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, Standing, State};
 use net::addresses::is_own_address;
 use net::keys::NodeKey;
@@ -26,7 +26,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::kit::cluster::TestCluster;
-use super::kit::{HANG, end, follower_key, group, sign, signed, start_super, until};
+use super::kit::requests::{decide, propose, repeat};
+use super::kit::{HANG, end, follower_key, group, rounds_of, sign, signed, start_super, until};
 use crate::StartOptions;
 
 mod approvals;
@@ -41,11 +42,12 @@ mod records;
 mod statements;
 
 async fn reload_config(node: &Node, config: &Config) -> Result<ReloadResult, PolicyError> {
-    node.context().part::<SuperPart>().unwrap().apply_config(config).await
+    repeat(async || node.context().part::<SuperPart>().unwrap().apply_config(config).await).await
 }
 
 async fn swap(node: &Node, slot: Slot, source: &PolicySource) -> Result<ProposalResult, PolicyError> {
-    node.context().part::<SuperPart>().unwrap().policies.swap(slot, source, AuthMethod::Console).await
+    repeat(async || node.context().part::<SuperPart>().unwrap().policies.swap(slot, source, AuthMethod::Console).await)
+        .await
 }
 
 /// One super's disk and settings, which outlive its node, and a folder for the nodes' files.
@@ -57,7 +59,7 @@ struct Lab {
 
 impl Lab {
     fn new() -> Self {
-        let settings = Settings { interval_ms: 500, ping_timeout_ms: 250, ..Settings::default() };
+        let settings = rounds_of(500);
         Self { dir: tempfile::tempdir().unwrap(), disk: Disks::memory(), settings }
     }
 

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use crate::kit::cluster::{TestCluster, operate};
 use crate::kit::config_file::{Trigger, bytes, digest, file_alerts, source};
 use crate::kit::records::{TestValidator, start_cluster, stop_all};
+use crate::kit::requests::propose;
 use crate::kit::{HANG, follower_key, group, sign, signed, until};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -170,7 +171,7 @@ impl Table {
                 let leader = self.cluster.leader().await;
                 for (slot, source) in &policies {
                     let payload = json!({ "slot": slot.name(), "policy": digest(source).to_string() });
-                    leader.propose(signed(&leader, APPROVAL_TYPE, payload, &[&approver])).await.unwrap().unwrap();
+                    propose(&leader, signed(&leader, APPROVAL_TYPE, payload, &[&approver])).await.unwrap();
                 }
                 let obstacle = Obstacle::Validators { ready: 0, needed: 1 };
                 let expected = [Waiting { slot: Slot::Signing, policy: digest(&policies[&Slot::Signing]), obstacle }];

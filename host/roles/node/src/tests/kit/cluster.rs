@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use config::{Config, PeerAddress, Role};
-use kernel::{Operation, Reply, RoundId, Settings, testing};
+use kernel::{Operation, Reply, RoundId, Settings};
 use net::keys::NodeKey;
 use server::Node;
 use supernode::group::{Disks, Group};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use super::{HANG, end, follower_key, group, start_super};
+use super::requests::{decide, repeat};
+use super::stretch::stretched;
+use super::{HANG, end, follower_key, group, rounds_of, start_super};
 use crate::StartOptions;
 
 /// With the default, a busy machine causes elections, and idle supers take the processor from other tests.
@@ -35,8 +37,7 @@ pub struct Super {
 impl TestCluster {
     /// Starts with one super that creates the cluster.
     async fn new(interval_ms: u64) -> Self {
-        // The longest possible timeout, because this process runs many nodes.
-        let settings = Settings { interval_ms, ping_timeout_ms: interval_ms / 2, ..Settings::default() };
+        let settings = rounds_of(interval_ms);
         let mut cluster = Self { dir: tempfile::tempdir().unwrap(), supers: Vec::new(), settings };
         cluster.start_new().await;
         cluster
@@ -57,7 +58,7 @@ impl TestCluster {
         let number = self.supers.len() as u8 + 1;
         let name = format!("super-{number}");
         let mut config = Config::in_memory(Role::Super, &name, &self.dir.path().join(&name));
-        config.heartbeat_ms = HEARTBEAT_MS;
+        config.heartbeat_ms = stretched(HEARTBEAT_MS);
         config.settings = self.settings.clone();
         config.configured_settings = vec![("round.interval_ms".into(), self.settings.interval_ms.to_string())];
         config.supers = self.supers.iter().map(Super::at).collect();
@@ -88,18 +89,30 @@ impl TestCluster {
     /// Adds a waiting super, and makes it a voter.
     pub async fn add(&self, at: usize) {
         let (key, address) = (self.supers[at].key.id(), self.supers[at].config.grpc.to_string());
-        let leader = self.leader().await;
-        leader.add(key, address).await.unwrap();
-        let promoted = timeout(HANG, async {
-            // The super has to catch up first.
-            while let Err(error) = leader.promote(key).await {
-                // On a busy machine, a super that has just answered may seem unreachable.
-                let temporary = ["later", "answer", "bring one back first"];
-                assert!(temporary.iter().any(|words| error.to_string().contains(words)), "{error}");
-                tokio::time::sleep(POLL).await;
-            }
-        });
-        promoted.await.unwrap();
+        let add = async || {
+            let leader = self.leader().await;
+            if leader.has_member(&key) { Ok(()) } else { leader.add(key, address.clone()).await.map(drop) }
+        };
+        repeat(add).await.unwrap();
+        repeat(async || self.leader().await.promote(key).await).await.unwrap();
+    }
+
+    pub async fn remove(&self, at: usize) {
+        let key = self.supers[at].key.id();
+        let remove = async || {
+            let leader = self.leader().await;
+            if leader.has_member(&key) { leader.remove(key).await.map(drop) } else { Ok(()) }
+        };
+        repeat(remove).await.unwrap();
+    }
+
+    pub async fn transfer_leadership(&self, to: usize) {
+        let key = self.supers[to].key.id();
+        let transfer = async || {
+            let (at, leader) = self.leading().await;
+            if at == to { Ok(()) } else { leader.transfer_leadership(Some(key)).await.map(drop) }
+        };
+        repeat(transfer).await.unwrap();
     }
 
     /// The leader's handle of the group.
@@ -199,6 +212,5 @@ impl Super {
 }
 
 pub async fn operate(cluster: &TestCluster, operation: Operation) -> Reply {
-    let leader = cluster.leader().await;
-    leader.propose(testing::operate(operation, "test", leader.now_ms())).await.unwrap().unwrap()
+    decide(&cluster.leader().await, operation).await.unwrap()
 }

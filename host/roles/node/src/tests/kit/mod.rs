@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use config::Config;
 use kernel::signed::Proof;
-use kernel::{Command, State};
+use kernel::{Command, Settings, State};
 use net::keys::NodeKey;
 use serde_json::Value;
 use server::Node;
@@ -17,9 +17,18 @@ use crate::StartOptions;
 pub mod cluster;
 pub mod config_file;
 pub mod records;
+pub mod requests;
+#[path = "../../../../../../tests/cluster/src/kit/stretch.rs"]
+pub mod stretch;
 
 /// Timeout that only detects hangs. No test depends on its length.
 pub const HANG: Duration = Duration::from_secs(120);
+
+/// Settings with stretched rounds. The timeout is the longest possible one, because this process runs many nodes.
+pub fn rounds_of(interval_ms: u64) -> Settings {
+    let interval_ms = stretch::stretched(interval_ms);
+    Settings { interval_ms, ping_timeout_ms: interval_ms / 2, ..Settings::default() }
+}
 
 /// Starts a super whose policies do not reach their time limit, however busy this machine is.
 pub async fn start_super(config: Config, key: NodeKey, disks: Disks) -> anyhow::Result<Node> {

@@ -38,10 +38,10 @@ async fn a_policy_of_the_file_waits_for_its_approvals_also_over_a_restart() {
     let keys = json!([{ "name": "ada", "key": ada.id().to_string() }, { "name": "bob", "key": bob.id().to_string() }]);
     let list = json!({ "version": 1, "threshold": 2, "keys": keys });
     let operation = Operation::SetApprovers(sign(&group(&super_1), APPROVERS_TYPE, list, &[&ada, &bob]));
-    group(&super_1).propose(testing::operate(operation, "test", 0)).await.unwrap().unwrap();
+    decide(&group(&super_1), operation).await.unwrap();
     let approve = async |node: &Node, policy: Digest, signers: &[&NodeKey]| {
         let payload = json!({ "slot": "ban", "policy": policy.to_string() });
-        group(node).propose(signed(&group(node), APPROVAL_TYPE, payload, signers)).await.unwrap().unwrap();
+        propose(&group(node), signed(&group(node), APPROVAL_TYPE, payload, signers)).await.unwrap();
     };
 
     // An edit that is taken back no longer waits, so its approvals activate nothing.

@@ -92,7 +92,7 @@ pub(super) async fn follower(dir: &Path, number: u8, supers: Vec<PeerAddress>, m
 
 pub(super) async fn set(group: &Group, key: &str, value: &str) {
     let operation = Operation::ChangeSettings(vec![SettingChange { key: key.into(), value: value.into() }]);
-    group.propose(testing::operate(operation, "test", group.now_ms())).await.unwrap().unwrap();
+    decide(group, operation).await.unwrap();
 }
 
 /// Waits until a follower has a status that meets a condition.
@@ -240,10 +240,10 @@ async fn a_cluster_without_checks_takes_them_from_its_file_and_members_can_ask_f
     let mut config = lab.config();
     config.policies.insert(Slot::Check, check_http("/"));
     let super_1 = lab.start_with(config.clone()).await.unwrap();
-    set(&group(&super_1), "round.interval_ms", "500").await;
+    set(&group(&super_1), "round.interval_ms", &rounds_of(500).interval_ms.to_string()).await;
     until(&super_1, "the component", |state| state.active(Slot::Check).map(drop)).await;
     set(&group(&super_1), "round.interval_ms", "3600000").await;
-    until(&super_1, "long rounds", |state| (state.meta.settings.interval_ms > 500).then_some(())).await;
+    until(&super_1, "long rounds", |state| (state.meta.settings.interval_ms == 3_600_000).then_some(())).await;
     let refused = ask(&super_1, 0, &mirror.service).await.unwrap();
     assert_eq!((&*refused.mode, refused.reason), ("off", HostReason::AddressNotAllowed.code().into()));
     super_1.context().part::<SuperPart>().unwrap().checks.configure(&Config { check_filter: loopback(), ..config });

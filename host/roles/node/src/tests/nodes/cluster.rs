@@ -114,14 +114,7 @@ async fn a_super_follows_a_leader_that_joined_while_it_was_down() {
     cluster.kill(away).await;
     cluster.start_new().await;
     cluster.add(3).await;
-    let newest = cluster.supers[3].key.id();
-    let transferred = timeout(HANG, async {
-        while cluster.leading().await.0 != 3 {
-            let _may_fail_under_load = cluster.leader().await.transfer_leadership(Some(newest)).await;
-            tokio::time::sleep(POLL).await;
-        }
-    });
-    transferred.await.unwrap();
+    cluster.transfer_leadership(3).await;
     cluster.start(away).await;
     until(&group(cluster.supers[away].node()), |state| state.meta.seats.len() == 4).await;
     // The leader is the last, and stops although no super can take over.

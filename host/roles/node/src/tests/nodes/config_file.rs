@@ -57,8 +57,7 @@ async fn run(size: usize, seed: u64) {
                 asked = Some(digest(&chosen));
             }
             3 => {
-                let rollback = testing::operate(Operation::Rollback(SLOT), "test", 0);
-                if cluster.leader().await.propose(rollback).await.unwrap().is_ok() {
+                if decide(&cluster.leader().await, Operation::Rollback(SLOT)).await.is_ok() {
                     asked = target(cluster.supers()[0]).await;
                 }
             }

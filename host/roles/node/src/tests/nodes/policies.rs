@@ -7,12 +7,8 @@ use serde_json::Value;
 
 use super::*;
 
-async fn propose(node: &Node, command: Command) -> Reply {
-    group(node).propose(command).await.unwrap().unwrap()
-}
-
 async fn operate(node: &Node, operation: Operation) -> Reply {
-    propose(node, testing::operate(operation, "test", group(node).now_ms())).await
+    decide(&group(node), operation).await.unwrap()
 }
 
 /// Stages the reward policy with another config. It is ready, but not active.
@@ -22,7 +18,7 @@ async fn stage(node: &Node) -> Digest {
         PolicyUpload::new(Slot::Reward, &state.components[&row.component], row.description.clone())
     });
     let upload = PolicyUpload { config: r#"{"points_per_round":25}"#.into(), ..upload };
-    propose(node, upload.stage(group(node).now_ms())).await;
+    propose(&group(node), upload.stage(group(node).now_ms())).await.unwrap();
     let policy = upload.digest();
     until(node, "ready", |state| (!state.policies.get(&policy)?.ready_seats.is_empty()).then_some(())).await;
     policy

@@ -213,7 +213,7 @@ async fn an_audit_finds_one_flipped_byte_and_accepts_trimmed_history() {
     let followers = lab.followers(1, &super_1).await;
     all_earn(&super_1, &followers, 0).await;
     let claim = signed(&group(&super_1), CLAIM_TYPE, json!({ "sequence": 1, "amount": "all" }), &[&follower_key(0)]);
-    group(&super_1).propose(claim).await.unwrap().unwrap();
+    propose(&group(&super_1), claim).await.unwrap();
     all_earn(&super_1, &followers, 0).await;
     let (backup, auditing) = (backup(&super_1), Auditing::new());
     end(followers.into_iter().chain([super_1]).collect()).await;
@@ -242,7 +242,7 @@ async fn statements_and_audits_cover_a_payout() {
     nodes.push(start_validator(&cluster, 1, 0).await);
     until(leader, "the level", |state| (state.meta.level == FeatureLevel::NEWEST).then_some(())).await;
     let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
-    group(leader).propose(request).await.unwrap().unwrap();
+    propose(&group(leader), request).await.unwrap();
     operate(&cluster, Operation::ClosePayout { name: "march".into(), minimum: 0 }).await;
     let paid = group(leader).read(State::paid_points).0;
     next_statement(leader).await;

@@ -95,14 +95,7 @@ async fn a_wrong_super_stays_excluded_until_it_is_replaced() {
     cluster.start(wrong).await;
     assert_excluded(cluster.supers[wrong].node()).await;
 
-    let key = cluster.supers[wrong].key.id();
-    let removed = timeout(HANG, async {
-        while cluster.leader().await.has_member(&key) {
-            let _may_fail_under_load = cluster.leader().await.remove(key).await;
-            tokio::time::sleep(POLL).await;
-        }
-    });
-    removed.await.unwrap();
+    cluster.remove(wrong).await;
     cluster.kill(wrong).await;
     cluster.supers[wrong].disks = Disks::memory();
     cluster.supers[wrong].config.supers = cluster.addresses();

@@ -16,7 +16,7 @@ async fn a_super_that_invents_transfers_moves_no_points_and_is_named() {
     let (owner, planted, honest) = (follower_key(0), &cluster.supers[(leads + 1) % 3], &cluster.supers[leads]);
     let (thief, planted_group) = (planted.key.id(), group(planted.node()));
     let claim = signed(&leader, CLAIM_TYPE, json!({ "sequence": 1, "amount": 5 }), &[&owner]);
-    leader.propose(claim).await.unwrap().unwrap();
+    propose(&leader, claim).await.unwrap();
 
     let transfer = |amount: u64, signer: &NodeKey| {
         let payload = json!({ "sequence": 1, "to": thief.to_string(), "amount": amount });

@@ -23,13 +23,13 @@ impl TestCluster {
     async fn stage_component(&self, at: usize, component: &[u8], config: &str) -> Digest {
         let context = self.supers[at].node().context().clone();
         let policies = &context.part::<SuperPart>().unwrap().policies;
-        let component = component.into();
-        policies.stage_candidate(Slot::Ban, component, config, AuthMethod::Socket, None).await.unwrap().unwrap().policy
+        let stage =
+            async || policies.stage_candidate(Slot::Ban, component.into(), config, AuthMethod::Socket, None).await;
+        repeat(stage).await.unwrap().unwrap().policy
     }
 
     async fn operate(&self, operation: Operation) -> Result<Reply, Rejection> {
-        let group = self.leader().await;
-        group.propose(testing::operate(operation, "test", group.now_ms())).await.unwrap()
+        decide(&self.leader().await, operation).await
     }
 }
 
@@ -126,7 +126,7 @@ async fn a_super_that_cannot_run_a_policy_reports_the_reason() {
     // These bytes never passed admission. Only a faulty super or one of a later release would propose them.
     let upload = PolicyUpload::new(Slot::Ban, b"\0asm of another release", Description::default());
     for command in upload.staging(&[], leader.now_ms()) {
-        leader.propose(command).await.unwrap().unwrap();
+        propose(&leader, command).await.unwrap();
     }
     let policy = upload.digest();
     until(&leader, |state| !state.policies[&policy].unready_seats.is_empty()).await;

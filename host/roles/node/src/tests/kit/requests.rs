@@ -1,0 +1,66 @@
+//! Requests to a group of supers. A busy machine can cause an election at any time, so each request is repeated until
+//! it has an answer.
+
+use std::fmt::Debug;
+
+use api::header::random_nonce;
+use kernel::operator::idempotency::request_digest;
+use kernel::{Command, Digest, OperateOnce, Operation, Rejection, Reply, testing};
+use raft::{ChangeError, GroupError, RefusalCode};
+use supernode::group::Group;
+use supernode::policy_manager::PolicyError;
+use tokio::time::{Instant, sleep};
+
+use super::HANG;
+use super::cluster::POLL;
+
+/// An error that a delay or an election can cause.
+pub trait RequestError: Debug {
+    fn is_temporary(&self) -> bool;
+}
+
+impl RequestError for GroupError {
+    fn is_temporary(&self) -> bool {
+        matches!(self, Self::NoLeader | Self::Unknown)
+    }
+}
+
+impl RequestError for ChangeError {
+    fn is_temporary(&self) -> bool {
+        use RefusalCode::{Busy, NotCaughtUp, NotLeader, Quorum, Unreachable};
+        match self {
+            Self::Group(error) => error.is_temporary(),
+            Self::Refused { code, .. } => matches!(code, Busy | NotCaughtUp | NotLeader | Quorum | Unreachable),
+        }
+    }
+}
+
+impl RequestError for PolicyError {
+    fn is_temporary(&self) -> bool {
+        matches!(self, Self::Group(error) if error.is_temporary())
+    }
+}
+
+/// Repeats a request while its error is temporary. A repetition must have no second effect.
+pub async fn repeat<T, E: RequestError>(request: impl AsyncFn() -> Result<T, E>) -> Result<T, E> {
+    let deadline = Instant::now() + HANG;
+    loop {
+        match request().await {
+            Err(error) if error.is_temporary() && Instant::now() < deadline => sleep(POLL).await,
+            answer => return answer,
+        }
+    }
+}
+
+/// Proposes a command that the cluster applies only once, such as a signed one. The super forwards it to the leader.
+pub async fn propose(group: &Group, command: Command) -> Result<Reply, Rejection> {
+    repeat(async || group.propose(command.clone()).await).await.unwrap()
+}
+
+/// Proposes an operator's decision, with an idempotency key.
+pub async fn decide(group: &Group, operation: Operation) -> Result<Reply, Rejection> {
+    let key = Digest::of(random_nonce().unwrap().as_bytes());
+    let request = request_digest(&operation, "test");
+    let operate = testing::decision(operation, "test", group.now_ms());
+    propose(group, Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }))).await
+}
