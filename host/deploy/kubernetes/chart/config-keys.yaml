@@ -13,7 +13,7 @@ super:
   payouts: [addresses, hide_addresses]
   forecast: [prior_failures_milli, prior_hours_milli]
   policy: [reward, ban, signing, check]
-  notify: [webhook, command, kinds]
+  notify: [webhook, command, audience, kinds]
   rest: [public_url, public, admin_token, public_addresses, public_inputs, allowed_origins, trusted_proxies]
   history: [max_bytes, statements_days, statements_max_bytes]
 validator:
@@ -26,5 +26,5 @@ follower:
   records: [keep, keep_bytes, keep_days, raw]
   follower: [connect_port, connect_from, address, health_command, health_interval_ms, health_timeout_ms]
   service: [port, path, name, tls]
-  notify: [webhook, command, kinds]
+  notify: [webhook, command, audience, kinds]
   rest: [public, admin_token, allowed_origins, trusted_proxies]
