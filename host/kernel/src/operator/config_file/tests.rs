@@ -385,7 +385,8 @@ fn the_cluster_has_what_was_asked_for_last_or_reports_an_edit() {
             }
             has_unbegun_change = match kind {
                 3 | 4 => false,
-                _ => has_unbegun_change || target != before,
+                // A return to the active policy has already undone the change.
+                _ => target != active && (has_unbegun_change || target != before),
             };
             steps.push((kind, group.files.clone(), target));
             assert!(target == asked || target == before && group.is_unapplied(asked), "seed {seed}: {steps:?}");
