@@ -17,7 +17,10 @@ pub fn render(role: Role, values: &BTreeMap<&str, String>) -> String {
          # whole cluster: edit and reload a super's file, or run `pingward cluster set KEY VALUE`.\n\
          # The environment variable `PINGWARD_SECTION__KEY` overrides a key. Check with: pingward config check FILE\n"
     );
-    for (section, about) in SECTIONS {
+    // Most operators edit the policies first, so these follow `[node]`. The sort keeps the order of the others.
+    let mut sections = SECTIONS.to_vec();
+    sections.sort_by_key(|(section, _)| (*section != "node", !section.starts_with("policy.")));
+    for (section, about) in &sections {
         let keys: Vec<&ConfigKey> =
             schema().iter().filter(|entry| entry.section() == *section && entry.roles.contains(&role)).collect();
         if keys.is_empty() {

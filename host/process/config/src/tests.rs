@@ -568,3 +568,14 @@ fn the_file_that_init_writes_is_valid_and_has_every_key_of_its_role() {
         }
     }
 }
+
+#[test]
+fn the_file_that_init_writes_has_the_policies_near_its_top() {
+    let text = template::render(Role::Super, &BTreeMap::new());
+    let sections: Vec<&str> = text.lines().filter(|line| line.starts_with('[')).take(6).collect();
+    assert_eq!(
+        sections,
+        ["[node]", "[policy.reward]", "[policy.ban]", "[policy.signing]", "[policy.check]", "[listen]"]
+    );
+    assert!(text.lines().take(30).any(|line| line == "[policy.reward]"), "{text}");
+}
