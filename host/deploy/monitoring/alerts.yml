@@ -151,7 +151,7 @@ groups:
           severity: warning
         annotations:
           summary: "A super doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, or names do not resolve. These failures give no strike."
-          description: "`pingward status` on that super names the path (protocol.md#link). If the nodes are really down, run `pingward rounds accept`."
+          description: "`pingward status` on that super names the path. If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
           max by (cluster) (pingward_members_refused) > 0
@@ -252,7 +252,7 @@ groups:
           severity: warning
         annotations:
           summary: "An edit of a policy or a cluster setting in a super's config file has not applied, or all supers have joined with a value that the cluster never had."
-          description: "`pingward status` says why, and what applies it; see The config file (protocol.md#the-config-file)."
+          description: "`pingward status` says why, and what applies it; see Change a setting (operations.md#change-a-setting)."
       - alert: PingwardConfigNotLoaded
         expr: |-
           pingward_config_not_loaded == 1
@@ -274,7 +274,7 @@ groups:
           severity: warning
         annotations:
           summary: "Checks are on, but the slot `check` has no component. Or checks are off, although the cluster has nodes from a list."
-          description: "Activate a check (checks.md), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
+          description: "Activate a check (pool.md#turn-checks-on), and set `checks.mode` to `observe`. Without nodes from a list, you can also set it to `off`."
       - alert: PingwardChecksVoid
         expr: |-
           max by (cluster) ((pingward_check_problems{kind="checks_void"} and on (cluster, instance) pingward_leading == 1)) > 0
@@ -407,7 +407,7 @@ groups:
           severity: critical
         annotations:
           summary: "A validator derives other results than the leader."
-          description: "Run `pingward audit`; see When validators do not sign (audit.md#when-validators-do-not-sign)."
+          description: "Run `pingward audit`; see When validators do not sign (payouts.md#when-validators-do-not-sign)."
       - alert: PingwardStatementUnchecked
         expr: |-
           max by (cluster) (pingward_statement_problems{kind="unchecked"}) > 0
@@ -439,7 +439,7 @@ groups:
           severity: warning
         annotations:
           summary: "At the present rate, `history.max_bytes` of {{ $labels.instance }} holds fewer rounds than a payout period, a statement or an audit needs."
-          description: "`pingward status` on that super names a sufficient value; see How far history reaches (storage.md#how-far-history-reaches)."
+          description: "`pingward status` on that super names a sufficient value; see Disk space (operations.md#disk-space)."
       - alert: PingwardBackupOld
         expr: |-
           min by (cluster) (pingward_backup_age_seconds) > 26 * 3600 or max by (cluster) (pingward_has_backup) == 0
@@ -661,7 +661,7 @@ groups:
           severity: warning
         annotations:
           summary: "The nodes of a cluster run different releases."
-          description: "Finish the upgrade (operations.md#upgrade)."
+          description: "Finish the upgrade (upgrade.md)."
       - alert: PingwardCertificateExpiring
         expr: |-
           pingward_certificate_expiring == 1
@@ -671,7 +671,7 @@ groups:
           severity: warning
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires soon, or has expired."
-          description: "Renew its files, and send the node `SIGHUP`; see Renewals (access.md#renewals)."
+          description: "Renew its files, and send the node `SIGHUP`; see Renewals (security.md#renewals)."
       - alert: PingwardDiskFillingUp
         expr: |-
           # The short range prevents an alert after one large write, such as a backup.

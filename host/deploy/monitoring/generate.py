@@ -21,14 +21,14 @@ INTRODUCTION = """\
 
 # Alerts
 
-These are the rules for Prometheus; [Monitoring](monitoring.md) says how to install them. A name in brackets is the
+These are the rules for Prometheus; [Watch a network](monitoring.md#prometheus-and-grafana) says how to install them. A name in brackets is the
 alert that the supers themselves raise for that problem, in `pingward status` and in notifications. It needs no
 Prometheus, and comes after its own delay.
 
 A rule fires when its problem has lasted for the time in the column *after*, and resolves a minute after the problem
 ends. `critical` needs action at once, `warning` on the same day, and `info` can wait.
 
-Only the leader sends [notifications](notifications.md) about the supers' own alerts, with these exceptions.
+Only the leader sends [notifications](monitoring.md#get-notifications) about the supers' own alerts, with these exceptions.
 Each super sends {of_each_super} itself.
 """
 WITHOUT_RULE = """

@@ -22,30 +22,29 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::manual::{Shell, blocks, in_network_namespace};
+use crate::manual::{STOLEN_SECRETS, Shell, blocks, in_network_namespace};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[
     "host/docs/first-cluster.md",
-    "host/docs/access.md",
-    "host/docs/explain.md",
+    "host/docs/security.md",
+    "host/docs/internals/excuses.md",
     "host/docs/policies.md",
     "host/docs/records.md",
-    "host/docs/audit.md",
-    "host/docs/backtests.md",
     "host/docs/api.md",
-    "host/docs/forecast.md",
+    "host/docs/internals/api-rules.md",
     "host/docs/owners.md",
     "host/docs/payouts.md",
-    "host/docs/notifications.md",
-    "host/docs/performance.md",
-    "host/docs/contributing.md",
+    "host/docs/monitoring.md",
+    "host/docs/internals/performance.md",
+    "host/docs/internals/contributing.md",
     "host/docs/operations.md",
 ];
 
-/// All pages as one text.
+/// All pages as one text, without the section that the test `stolen_secrets` types.
 fn pages(repository: &Path) -> String {
-    PAGES.iter().map(|page| std::fs::read_to_string(repository.join(page)).unwrap()).collect()
+    let texts = PAGES.iter().map(|page| std::fs::read_to_string(repository.join(page)).unwrap());
+    texts.map(|text| text.split(STOLEN_SECRETS).next().unwrap().to_string()).collect()
 }
 
 /// A shell in a folder that looks like a checkout of the repository, with `pingward` in its `PATH`.
@@ -266,6 +265,10 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward demo") => &["http://127.0.0.1:", "suspended", "missed 3 rounds in a row"],
         _ if line.contains("/v1/policies/ban/accept") => &["\"slot\":\"ban\""],
         _ if line.contains("/v1/rounds/accept") => &["\"up\":"],
+        _ if line.contains("/v1/nodes?role=") => &["\"standing\":\"good\"", "\"condition\":"],
+        _ if line.contains("/v1/followers/queue") => &["\"standing\":\"good\""],
+        "pingward status --config super-1/node.toml" => &["1 of 1 answer"],
+        "pingward outages" => &["follower-2"],
         _ if line.contains("/v1/earnings") => &["\"status\":\"open\"", "follower-1"],
         _ if line.contains("after=$NEXT") => &["\"previous\":"],
         _ if line.contains("/v1/pool") || line.contains("/v1/events") => &["\"round\""],

@@ -1,11 +1,11 @@
-//! Types the commands of `security.md`. For each section, the test copies the secret, shows that the copy works, types
-//! the commands, and shows that the copy is useless.
+//! Types the commands of `security.md#stolen-secrets`. For each section, the test copies the secret, shows that the
+//! copy works, types the commands, and shows that the copy is useless.
 
 use cluster::kit::{free_address, repository};
 use serde_json::json;
 
 use crate::lab::{Lab, SUPERS, column};
-use crate::manual::blocks;
+use crate::manual::{STOLEN_SECRETS, blocks};
 
 const ADMIN: &str = "--config super-1/node.toml";
 
@@ -15,7 +15,9 @@ struct Sections(std::vec::IntoIter<String>);
 impl Sections {
     fn read() -> Self {
         let page = std::fs::read_to_string(repository().join("host/docs/security.md")).unwrap();
-        let mut parts: Vec<String> = page.split("\n### ").map(String::from).collect();
+        // The test `readme` types the commands before this heading.
+        let (_, thefts) = page.split_once(STOLEN_SECRETS).unwrap();
+        let mut parts: Vec<String> = thefts.split("\n### ").map(String::from).collect();
         assert!(blocks(&parts.remove(0)).is_empty(), "this test types only the commands of subsections");
         Self(parts.into_iter())
     }

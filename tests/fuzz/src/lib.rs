@@ -1,4 +1,4 @@
-//! Feeds damaged copies of valid samples to a parser. See `contributing.md#fuzz-the-parsers`.
+//! Feeds damaged copies of valid samples to a parser. See `internals/contributing.md#fuzz-the-parsers`.
 //!
 //! A target is a test that calls [`check`]. Those of public parsers are in the module `targets`; those of private ones
 //! are beside their parsers.

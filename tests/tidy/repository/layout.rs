@@ -23,7 +23,7 @@ fn the_root_folder_has_only_known_entries() {
 
 #[test]
 fn the_architectures_picture_shows_the_folders_of_host() {
-    let page = read(&root().join("host/docs/architecture.md"));
+    let page = read(&root().join("host/docs/internals/architecture.md"));
     let (_, after) = page.split_once("```text\n").unwrap();
     let (picture, _) = after.split_once("```").unwrap();
     let words = picture.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '/');
@@ -35,7 +35,7 @@ fn the_architectures_picture_shows_the_folders_of_host() {
 
 #[test]
 fn the_architecture_names_every_crate_of_host() {
-    let page = read(&root().join("host/docs/architecture.md"));
+    let page = read(&root().join("host/docs/internals/architecture.md"));
     for part in visible_entries(&root().join("host")) {
         let folder = root().join("host").join(&part);
         if folder.join("Cargo.toml").exists() {
@@ -43,7 +43,7 @@ fn the_architecture_names_every_crate_of_host() {
         }
         for name in visible_entries(&folder).iter().filter(|name| folder.join(name).join("Cargo.toml").exists()) {
             let is_named = page.contains(&format!("`{name}`")) || page.contains(&format!("`{part}/{name}`"));
-            assert!(is_named, "add `{part}/{name}` to the crates in host/docs/architecture.md");
+            assert!(is_named, "add `{part}/{name}` to the crates in host/docs/internals/architecture.md");
         }
     }
 }

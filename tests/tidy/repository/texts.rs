@@ -76,7 +76,8 @@ fn the_code_refers_to_existing_sections_of_the_manual() {
         let lines = text.lines().filter(|line| line.contains(".md#"));
         let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"-/.#".contains(c)));
         for (name, section) in words.filter_map(|word| word.trim_end_matches('.').split_once(".md#")) {
-            let pages = ["host/docs", "host", ""].map(|folder| root().join(folder).join(format!("{name}.md")));
+            let pages = ["host/docs", "host/docs/internals", "host", ""]
+                .map(|folder| root().join(folder).join(format!("{name}.md")));
             let is_there = pages.iter().any(|page| page.exists() && anchors(page).iter().any(|known| known == section));
             assert!(is_there, "{}: {name}.md has no section `{section}`", path.display());
             count += 1;
@@ -129,7 +130,7 @@ fn a_newcomers_path_is_short() {
 
 #[test]
 fn the_architecture_names_existing_files() {
-    let page = read(&root().join("host/docs/architecture.md"));
+    let page = read(&root().join("host/docs/internals/architecture.md"));
     let paths: Vec<&str> = page.split('`').filter(|text| text.contains('/') && !text.contains([' ', '\n'])).collect();
     assert!(paths.len() > 40, "only {} paths were found", paths.len());
     for path in paths {

@@ -1,4 +1,4 @@
-//! The pool: the checked endpoints that get traffic. See `pool.md#who-is-in-the-pool`.
+//! The pool: the checked endpoints that get traffic. See `internals/pool-rules.md#who-is-in-the-pool`.
 //!
 //! Traffic goes to what serves best. [Blame](crate::round::blame) decides only whether a silent member has failed.
 //! 1. A member that passes is in the pool at the address where it passed, unless it has to [wait](super::damping).

@@ -1,4 +1,5 @@
-//! Whether a member is to blame for a round in which it did not serve. See `explain.md#why-was-there-no-strike`.
+//! Whether a member is to blame for a round in which it did not serve.
+//! See `internals/excuses.md#why-was-there-no-strike`.
 //!
 //! `blame` tries the excuses in turn. With the first one that applies, policies get the presence
 //! `unknown`, and without any they get `down`. Two excuses concern more than one member's round, and so follow when a

@@ -41,14 +41,16 @@ fn the_tour_of_the_readme_works() {
     assert_eq!(code, 0, "{printed}");
 
     let source = std::fs::read_to_string(folder.join("tour/my-pay/src/lib.rs")).unwrap();
+    let config = std::fs::read_to_string(folder.join("tour/node.toml")).unwrap();
     let (mut outputs, mut last) = (printed.split(END_OF_BLOCK), "");
     for Block { language, lines } in &blocks {
         match language.as_str() {
             "sh" => last = outputs.next().unwrap(),
             "output" => assert!(shows(last, lines), "the tour did not print {lines:?}:\n{last}"),
             "rust" => assert!(shows(&source, lines), "the new project does not contain {lines:?}"),
+            "toml" => assert!(shows(&config, lines), "the super's config does not contain {lines:?}"),
             other => panic!("unknown language `{other}` of a fenced block: handle it here"),
         }
     }
-    assert!(blocks.iter().filter(|block| block.language == "output").count() >= 4, "the tour shows too few results");
+    assert!(blocks.iter().filter(|block| block.language == "output").count() >= 5, "the tour shows too few results");
 }

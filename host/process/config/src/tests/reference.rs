@@ -14,7 +14,7 @@ These are all keys of `node.toml`. `pingward init` writes those of one role into
 | kind | where it applies | how to change it |
 |---|---|---|
 | a key of some roles, or of `all` | on one node | edit its file and restart it. For a few keys, a reload (`SIGHUP`) is enough; the log then says which changes apply |
-| a key of the `cluster` | on all supers; the first super's file sets the initial value | [`pingward cluster set KEY VALUE`](operations.md#change-a-setting), or [edit the file](protocol.md#the-config-file) and reload |
+| a key of the `cluster` | on all supers; the first super's file sets the initial value | [`pingward cluster set KEY VALUE`](operations.md#change-a-setting), or edit the file and reload |
 
 A variable such as `PINGWARD_ROUND__INTERVAL_MS` overrides a key of the file. A basis point is 0.01 %.
 ";
