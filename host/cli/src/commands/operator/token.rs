@@ -148,7 +148,7 @@ impl Create {
         }
         if token.supers.iter().all(is_local) {
             note(
-                "warning: the token works only on this machine; for others, set listen.grpc and listen.advertise of the supers",
+                "warning: the token works only on this machine; for others, set listen.grpc, listen.rest and listen.advertise of the supers",
             );
         }
         note("on the new node, run: pingward join TOKEN");
