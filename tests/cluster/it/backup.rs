@@ -62,7 +62,7 @@ fn another_super_restores_a_backup() {
     assert_eq!(restored["from"], cluster);
     let again = run_err(&new.folder, &["cluster", "restore", file]);
     assert!(again.0 == 1 && again.1.contains("already contains a cluster"), "{}", again.1);
-    assert!(again.1.contains("--replace"), "{}", again.1);
+    assert!(again.1.contains("--replace") && again.1.contains("--previous"), "{}", again.1);
     let super_2 = new.start();
     let status = get(&new.api, "/v1/status");
     assert_eq!((&status["cluster"], &status["name"]), (&restored["cluster"], &"super-2".into()));

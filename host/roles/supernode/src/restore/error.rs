@@ -140,7 +140,11 @@ impl RestoreError {
             Self::Role { .. } => "pass the config of a super with --config FILE".into(),
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),
             Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),
-            Self::Occupied { .. } => "add --replace, which keeps the folder as data.old".into(),
+            Self::Occupied { file } => format!(
+                "add --replace, which keeps the folder as data.old. If you name another node.data_dir instead, add \
+                 --previous {}",
+                file.parent().unwrap_or(file).display()
+            ),
             Self::Running { .. } => "stop all supers first".into(),
             Self::OwnState { .. } => "name a backup, or restore on another super".into(),
             Self::Move { folder, .. } => format!(
