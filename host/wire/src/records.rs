@@ -163,8 +163,7 @@ pub enum SealedPart {
 }
 
 pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
-    // Encoding into memory does not fail.
-    minicbor::to_vec(value).unwrap_or_default()
+    kernel::base::cbor::to_bytes(value)
 }
 
 pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8], what: &'static str) -> Result<T, Malformed> {

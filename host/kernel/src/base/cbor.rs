@@ -34,6 +34,12 @@ pub fn to_vec(value: impl Encode<()>) -> Result<Vec<u8>, Error<Infallible>> {
     minicbor::encode(value, &mut writer).map(|()| writer.0)
 }
 
+/// Like [`to_vec`], for values whose encoder cannot fail, such as derived ones. Product code uses no other writer,
+/// because each writer needs its own copy of every encoder.
+pub fn to_bytes(value: impl Encode<()>) -> Vec<u8> {
+    to_vec(value).unwrap_or_default()
+}
+
 /// A large type whose encoder and decoder are compiled only in this crate. Derived ones are generic, so every crate that
 /// calls them compiles them again. A field uses this trait with `#[cbor(with = "kernel::base::cbor")]`.
 pub trait Codec: Sized {
@@ -52,8 +58,7 @@ macro_rules! impl_codec {
     ($type:ty) => {
         impl $crate::base::cbor::Codec for $type {
             fn to_cbor(&self) -> alloc::vec::Vec<u8> {
-                // Encoding into memory does not fail.
-                $crate::base::cbor::to_vec(self).unwrap_or_default()
+                $crate::base::cbor::to_bytes(self)
             }
 
             fn read_cbor(decoder: &mut minicbor::Decoder<'_>) -> Result<Self, minicbor::decode::Error> {

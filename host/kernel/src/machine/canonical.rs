@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use minicbor::Encode;
 
+use crate::base::cbor;
 use crate::policies::SlotRow;
 use crate::policies::decide::Slot;
 use crate::{Digest, State};
@@ -13,8 +14,7 @@ impl State {
     /// digests, batches of records by their numbers and roots. Derived state is left out.
     pub fn canonical_bytes(&self) -> Vec<u8> {
         fn add<T: Encode<()>>(bytes: &mut Vec<u8>, value: &T) {
-            // Encoding into memory does not fail.
-            let _is_done = minicbor::encode(value, bytes).is_ok();
+            bytes.extend(cbor::to_bytes(value));
         }
         let mut all = Vec::with_capacity(1 << 14);
         add(&mut all, &self.meta);

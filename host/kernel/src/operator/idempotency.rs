@@ -9,6 +9,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::base::cbor;
 use crate::base::limits::{ANSWERED_REQUESTS, IDEMPOTENCY_KEY_MS};
 use crate::operator::properties::AfterRestore;
 use crate::{Digest, Effects, OperateOnce, Operation, Rejection, Reply, RoundId, RowWrite, State};
@@ -50,8 +51,7 @@ impl AnsweredRequest {
 
 /// The digest by which a repeated request is recognised: it covers the operation and its reason.
 pub fn request_digest(operation: &Operation, reason: &str) -> Digest {
-    // Encoding into memory does not fail.
-    Digest::of(&minicbor::to_vec((operation, reason)).unwrap_or_default())
+    Digest::of(&cbor::to_bytes((operation, reason)))
 }
 
 impl State {

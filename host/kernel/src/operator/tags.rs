@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use minicbor::Encode;
 
+use crate::base::cbor;
 use crate::operator::properties::Target;
 use crate::{Digest, Effects, Feature, NodeId, Operate, Operation, Rejection, Reply, State};
 
@@ -83,8 +84,7 @@ impl State {
 }
 
 fn tag<T: Encode<()>>(kind: u8, part: &T) -> Digest {
-    // Encoding into memory does not fail.
-    Digest::of(&minicbor::to_vec((kind, part)).unwrap_or_default())
+    Digest::of(&cbor::to_bytes((kind, part)))
 }
 
 #[cfg(test)]

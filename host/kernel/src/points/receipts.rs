@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::cbor;
 use crate::base::limits::{IDEMPOTENCY_KEY_MS, RECEIPTS, SEQUENCE_MAX, SEQUENCE_STEP, SIGNED_EXPIRY_MS};
 use crate::{Digest, Effects, Feature, FeatureLevel, Meta, Rejection, RowWrite, State};
 
@@ -132,8 +133,7 @@ impl SignedRequest {
 
 /// The digest for [`SignedRequest::content`].
 pub(crate) fn content_digest<T: Encode<()>>(content: &T) -> Digest {
-    // Encoding into memory does not fail.
-    Digest::of(&minicbor::to_vec(content).unwrap_or_default())
+    Digest::of(&cbor::to_bytes(content))
 }
 
 impl State {

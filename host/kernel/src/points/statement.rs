@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::cbor;
 use crate::base::envelope::{STATEMENT_TYPE, verify};
 use crate::records::certificate::{ProofError, check_quorum};
 use crate::records::tree::{self, Tree};
@@ -86,8 +87,7 @@ pub struct Statement {
 impl Statement {
     /// The bytes that are signed.
     pub fn payload(&self) -> Vec<u8> {
-        // Writing to memory does not fail.
-        minicbor::to_vec(self).unwrap_or_default()
+        cbor::to_bytes(self)
     }
 
     /// Whether the signature is the validator's, and valid for this statement.

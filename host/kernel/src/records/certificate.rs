@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::times::SignedTimes;
 use super::tree;
 use super::witness::VerifiedSignatures;
+use crate::base::cbor;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::{ClusterId, Digest, NodeId, Signature};
 
@@ -44,8 +45,7 @@ pub struct Attestation {
 impl Attestation {
     /// The bytes that are signed.
     pub fn payload(&self) -> Vec<u8> {
-        // Writing to memory does not fail.
-        minicbor::to_vec(self).unwrap_or_default()
+        cbor::to_bytes(self)
     }
 
     /// Whether the signature is the validator's, and valid for this attestation.

@@ -11,6 +11,7 @@ use minicbor::encode::{self, Encoder};
 use minicbor::{Decode, Encode};
 use once_cell::race::OnceBox;
 
+use crate::base::cbor;
 use crate::base::envelope::{FORWARD_TYPE, RECORD_TYPE, verify};
 use crate::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER};
 use crate::{ClusterId, Digest, NodeId, Signature};
@@ -137,8 +138,7 @@ pub struct ForwardPayload {
 impl ForwardPayload {
     /// The bytes that are signed.
     pub fn payload(&self) -> Vec<u8> {
-        // Writing to memory does not fail.
-        minicbor::to_vec(self).unwrap_or_default()
+        cbor::to_bytes(self)
     }
 }
 

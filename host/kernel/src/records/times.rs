@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::certificate::{Attestation, ProofError, check_quorum};
+use crate::base::cbor;
 use crate::base::envelope::{TIME_TYPE, verify};
 use crate::{NodeId, Signature};
 
@@ -26,8 +27,7 @@ pub struct SignedTime {
 impl SignedTime {
     /// The bytes that are signed.
     pub fn payload(attestation: &Attestation, ordered_ms: u64, seen_ms: u64) -> Vec<u8> {
-        // Writing to memory does not fail.
-        minicbor::to_vec((attestation, ordered_ms, seen_ms)).unwrap_or_default()
+        cbor::to_bytes((attestation, ordered_ms, seen_ms))
     }
 
     pub fn is_valid(&self, attestation: &Attestation, ordered_ms: u64) -> bool {

@@ -93,8 +93,8 @@ fn read_result(from: pb::forward_answer::Answer) -> Result<ProposeResult, Malfor
 fn write_result(from: &ProposeResult) -> pb::forward_answer::Answer {
     use pb::forward_answer::answer::What;
     let encoded = match from {
-        Ok(Ok(reply)) => minicbor::to_vec(reply).ok().map(What::Accepted),
-        Ok(Err(rejection)) => minicbor::to_vec(rejection).ok().map(What::Refused),
+        Ok(Ok(reply)) => kernel::base::cbor::to_vec(reply).ok().map(What::Accepted),
+        Ok(Err(rejection)) => kernel::base::cbor::to_vec(rejection).ok().map(What::Refused),
         Err(_) => None,
     };
     // A command whose result cannot be encoded was applied all the same.

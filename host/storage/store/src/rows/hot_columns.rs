@@ -65,7 +65,7 @@ pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     let rare = rows.iter().enumerate().map(|(position, (_, hot))| (position, hot.held_by, hot.pending_ban));
     let rare: Vec<RareFields> = rare.filter(|(_, held_by, ban)| held_by.is_some() || ban.is_some()).collect();
     // Encoding into memory does not fail.
-    bytes.extend(minicbor::to_vec(rare).unwrap_or_default());
+    bytes.extend(kernel::base::cbor::to_bytes(rare));
     bytes
 }
 
