@@ -14,6 +14,8 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use self::verified::Verified;
+use crate::base::cbor;
 use crate::base::envelope::verify;
 use crate::base::limits::{APPROVERS, SIGNED_PAYLOAD_BYTES};
 use crate::{ClusterId, Digest, NodeId, Signature};
@@ -22,6 +24,7 @@ pub mod forgery;
 mod payloads;
 #[cfg(test)]
 pub(crate) mod tests;
+mod verified;
 
 /// The bytes that were signed, with their signatures. The type of the payload follows from the command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -32,6 +35,8 @@ pub struct Proof {
     /// Each with its signer.
     #[n(1)]
     pub signatures: Vec<(NodeId, Signature)>,
+    #[cbor(skip)]
+    verified: Verified,
 }
 
 /// Why a proof proves nothing.
@@ -67,6 +72,11 @@ impl fmt::Display for ProofError {
 impl core::error::Error for ProofError {}
 
 impl Proof {
+    /// Nothing is checked yet.
+    pub fn new(payload: Vec<u8>, signatures: Vec<(NodeId, Signature)>) -> Self {
+        Self { payload, signatures, verified: Verified::default() }
+    }
+
     /// The keys that have signed.
     pub fn signers(&self) -> impl Iterator<Item = NodeId> + Clone {
         self.signatures.iter().map(|(signer, _)| *signer)
@@ -83,7 +93,9 @@ impl Proof {
         }
         let is_invalid =
             |(signer, signature): &&(NodeId, Signature)| !verify(signer, payload_type, &self.payload, signature);
-        self.signatures.iter().find(is_invalid).map_or(Ok(()), |(signer, _)| Err(ProofError::Signature(*signer)))
+        self.verified.or_verify(Digest::of(&cbor::to_bytes((payload_type, self))), || {
+            self.signatures.iter().find(is_invalid).map_or(Ok(()), |(signer, _)| Err(ProofError::Signature(*signer)))
+        })
     }
 
     /// The signer besides `cosigner`, which must have signed too.

@@ -292,7 +292,7 @@ async fn the_data_of_every_event_matches_its_schema() {
     let mut kinds = BTreeSet::new();
     for event in rig.events.stored() {
         let schema = &api["components"]["schemas"]["EventData"]["properties"][event.kind.name()];
-        check_value(event.kind.name(), schema, &serde_json::from_str(&event.data).unwrap());
+        check_value(event.kind.name(), schema, &serde_json::from_str(event.data()).unwrap());
         kinds.insert(event.kind);
     }
     assert_eq!(kinds, BTreeSet::from(EventKind::ALL));

@@ -152,7 +152,7 @@ async fn a_key_is_replaced_once_and_the_old_one_points_to_its_successor() {
     assert_eq!(rig.operate("GET", "/v1/keys", &Value::Null).await.ok()["keys"][0]["successor"], id(9));
 
     let events = rig.events.stored().into_iter().filter(|event| event.kind == EventKind::Owner);
-    let events = events.map(|event| serde_json::from_str::<Value>(&event.data).unwrap());
+    let events = events.map(|event| serde_json::from_str::<Value>(event.data()).unwrap());
     let events =
         events.map(|data| json!([data["what"], data["node"], data["owner"], data["next_key"], data["former_key"]]));
     assert_eq!(

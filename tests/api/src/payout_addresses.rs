@@ -17,7 +17,7 @@ fn fields(sequence: u64, address: impl Into<Value>) -> Value {
 
 fn last_event(rig: &mut Rig, kind: EventKind) -> Value {
     rig.publish();
-    serde_json::from_str(&rig.events.stored().iter().rfind(|event| event.kind == kind).unwrap().data).unwrap()
+    serde_json::from_str(rig.events.stored().iter().rfind(|event| event.kind == kind).unwrap().data()).unwrap()
 }
 
 #[tokio::test]

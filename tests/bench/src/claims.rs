@@ -1,8 +1,7 @@
 //! Signed claims over the REST API, against the rate that their verifications allow.
 //!
-//! Every super must verify a claim, because none trusts another with a member's points. The leader also verifies it
-//! before it enters the log, which counts against the result. Owners sign on their own machines, so the claims are
-//! signed beforehand.
+//! Every super must verify a claim, because none trusts another with a member's points. Owners sign on their own
+//! machines, so the claims are signed beforehand.
 
 use std::time::{Duration, Instant};
 

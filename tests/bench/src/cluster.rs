@@ -164,7 +164,8 @@ impl BenchCluster {
         let payload =
             json!({ "cluster": cluster.to_string(), "sequence": sequence, "expires_ms": expires_ms, "amount": amount });
         let payload = payload.to_string().into_bytes();
-        let proof = Proof { signatures: vec![(key.id(), key.sign(CLAIM_TYPE, &payload))], payload };
+        let signatures = vec![(key.id(), key.sign(CLAIM_TYPE, &payload))];
+        let proof = Proof::new(payload, signatures);
         let Command::Claim(claim) = proof.command(CLAIM_TYPE, cluster, self.now_ms, None)? else { bail!("no claim") };
         Ok(Claim { via: self.state.meta.leader, ..claim })
     }

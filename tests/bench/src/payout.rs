@@ -72,7 +72,8 @@ fn join_with_address(cluster: &mut BenchCluster, number: u32) -> Result<()> {
     let payload =
         json!({ "cluster": id.to_string(), "sequence": 1, "expires_ms": now_ms + 60_000, "address": address });
     let payload = payload.to_string().into_bytes();
-    let proof = Proof { signatures: vec![(key.id(), key.sign(PAYOUT_ADDRESS_TYPE, &payload))], payload };
+    let signatures = vec![(key.id(), key.sign(PAYOUT_ADDRESS_TYPE, &payload))];
+    let proof = Proof::new(payload, signatures);
     let command = proof.command(PAYOUT_ADDRESS_TYPE, id, now_ms, None)?;
     cluster.apply(command)
 }

@@ -17,6 +17,7 @@ use tracing_subscriber::fmt::MakeWriter;
 const MAX_QUEUED_LINES: usize = 8_192;
 /// How long a process waits at its end until its last lines are written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+const GATHERING_PAUSE: Duration = Duration::from_millis(2);
 
 /// A log line, or a request to report that all earlier lines were written.
 enum Entry {
@@ -92,8 +93,17 @@ impl Write for LogWriter {
     }
 }
 
+/// Waking this thread costs the sender more than its line. So the thread pauses before it waits, and lines of a busy
+/// node gather meanwhile.
+fn next_entry(queue: &Receiver<Entry>) -> Option<Entry> {
+    queue.try_recv().ok().or_else(|| {
+        thread::sleep(GATHERING_PAUSE);
+        queue.recv().ok()
+    })
+}
+
 fn write(mut log: impl Write, queue: &Receiver<Entry>, dropped: &AtomicU64) {
-    while let Ok(entry) = queue.recv() {
+    while let Some(entry) = next_entry(queue) {
         match entry {
             Entry::Line(line) => {
                 // A line that cannot be written is dropped.

@@ -66,7 +66,7 @@ impl Request {
         let has_fixed_signers = kind.signatures.start() == kind.signatures.end();
         let expected = signers.iter().filter(|_| has_fixed_signers).map(Signer::id).collect();
         let summary = Summary::of(kind.payload_type, &payload).map_err(invalid)?;
-        let mut request = Self { kind, summary, proof: Proof { payload, signatures: Vec::new() }, expected };
+        let mut request = Self { kind, summary, proof: Proof::new(payload, Vec::new()), expected };
         for signer in signers {
             if let Signer::Key(key) = signer {
                 request.sign(key)?;

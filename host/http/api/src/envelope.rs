@@ -58,7 +58,7 @@ impl Envelope {
         }
         let payload = from_base64(&self.payload).ok_or_else(|| bad_envelope("payload: not valid base64"))?;
         let signatures = self.signatures.iter().enumerate().map(|(at, signature)| signature.decode(at));
-        Ok(Proof { payload, signatures: signatures.collect::<Result<_, _>>()? })
+        Ok(Proof::new(payload, signatures.collect::<Result<_, _>>()?))
     }
 }
 

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use api::events::EventKind;
 use parking_lot::Mutex;
@@ -48,15 +48,34 @@ impl FromStr for EventId {
 }
 
 /// An event of the stream.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub struct Event {
     pub id: EventId,
     /// The subject.
     pub kind: EventKind,
     /// When it happened, ms since 1970.
     pub time_ms: u64,
+    data: LazyLock<String, WriteJson>,
+}
+
+type WriteJson = Box<dyn FnOnce() -> String + Send>;
+
+impl Event {
     /// A JSON object, which includes `time_ms`.
-    pub data: String,
+    pub fn data(&self) -> &str {
+        &self.data
+    }
+}
+
+impl PartialEq for Event {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
+fn to_json(view: impl Serialize) -> String {
+    // Views are plain structs with string keys, so serialising them cannot fail.
+    serde_json::to_string(&view).unwrap_or_default()
 }
 
 /// Publishes events to readers. Clones share them.
@@ -94,12 +113,16 @@ impl Events {
 
     /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
     pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
-        // Views are plain structs with string keys, so serialising them cannot fail.
-        let data = serde_json::to_string(&data).unwrap_or_default();
+        let json = to_json(data);
+        self.publish_lazily(kind, time_ms, Box::new(|| json));
+    }
+
+    /// Like [`Self::publish`], but the first reader writes the JSON. Most events of a busy super have no reader.
+    fn publish_lazily(&self, kind: EventKind, time_ms: u64, write: WriteJson) {
         let mut inner = self.lock();
         inner.number += 1;
         let id = EventId { run: self.run, number: inner.number };
-        let event = Arc::new(Event { id, kind, time_ms, data });
+        let event = Arc::new(Event { id, kind, time_ms, data: LazyLock::new(write) });
         if inner.stored.len() == STORED_EVENTS
             && let Some(oldest) = inner.stored.pop_front()
         {

@@ -134,7 +134,7 @@ impl EventWriter {
             let position = subscription.position();
             let line = Line::default().id(position.to_string());
             let line = match next {
-                Ok(Some(Update::Event(event))) => line.event(event.kind.name()).data(&event.data),
+                Ok(Some(Update::Event(event))) => line.event(event.kind.name()).data(event.data()),
                 Ok(Some(Update::Gap(gap))) => self.lagged(line, gap),
                 Ok(None) => return Ok(()),
                 Err(_) if position == sent => continue,

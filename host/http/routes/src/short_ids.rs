@@ -51,7 +51,7 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
 /// position of the text that an error is about.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
     let (name, invalid) = (origin.name(), origin.code());
-    let parsed: Vec<_> = texts.iter().map(|text| NodeId::parse(text)).collect();
+    let parsed: Vec<_> = texts.iter().map(|text| parse_key(app, text)).collect();
     let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
         key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
     };
@@ -76,6 +76,13 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
         })
     };
     texts.iter().zip(parsed).enumerate().map(complete).collect()
+}
+
+/// Like [`NodeId::parse`], but skips the costly check for a member's key, which was checked when the member joined.
+fn parse_key(app: &App, text: &str) -> Result<NodeId, ParseIdError> {
+    let key = NodeId::parse_unchecked(text)?;
+    let is_member = app.part.group.try_read(|state| state.members.contains_key(&key)).unwrap_or(false);
+    if is_member { Ok(key) } else { NodeId::checked(key.0) }
 }
 
 /// Whether a text that is no key can be a name, a URL, or the first digits of a key.

@@ -169,8 +169,13 @@ impl NodeId {
     /// # Errors
     /// [`ParseIdError`] if the text is not 64 hex digits or the key is weak.
     pub fn parse(text: &str) -> Result<Self, ParseIdError> {
+        Self::checked(Self::parse_unchecked(text)?.0)
+    }
+
+    /// Like [`NodeId::parse`], for looking up a known key. The check takes far longer than the lookup.
+    pub fn parse_unchecked(text: &str) -> Result<Self, ParseIdError> {
         let (digits, is_digest) = copied_digits(text);
-        if is_digest { Err(ParseIdError::DigestNotKey) } else { Self::checked(from_copied(digits)?) }
+        if is_digest { Err(ParseIdError::DigestNotKey) } else { from_copied(digits).map(Self) }
     }
 
     /// Checks that the bytes are a point of the curve and not one of small order (`is_weak`).

@@ -103,7 +103,7 @@ impl Record {
 
     /// Index of the newline after the line of JSON.
     fn header_end(&self) -> Option<usize> {
-        self.payload.iter().take(RECORD_HEADER).position(|byte| *byte == b'\n')
+        memchr::memchr(b'\n', self.payload.get(..RECORD_HEADER).unwrap_or(&self.payload))
     }
 
     /// Whether a newline ends the line of JSON within [`RECORD_HEADER`] bytes, and the body has at most [`RECORD_BODY`]

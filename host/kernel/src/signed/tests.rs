@@ -19,7 +19,7 @@ pub(crate) fn id(number: u8) -> NodeId {
 pub(crate) fn sign(payload_type: &str, signers: &[u8], payload: &str) -> Proof {
     let message = pae(payload_type, payload.as_bytes());
     let signatures = signers.iter().map(|number| (id(*number), Signature(key(100 + number).sign(&message).to_bytes())));
-    Proof { payload: payload.into(), signatures: signatures.collect() }
+    Proof::new(payload.into(), signatures.collect())
 }
 
 /// A payload with these fields, which is valid for an hour.
@@ -121,6 +121,14 @@ fn a_proof_is_valid_only_for_its_cluster_type_and_signers() {
         assert!(matches!(read(&proof, payload_type, &other), Err(ProofError::Cluster(_))));
         for (other_type, ..) in requests.iter().filter(|(other_type, ..)| other_type != payload_type) {
             assert!(matches!(read(&proof, other_type, &state.meta.cluster), Err(ProofError::Signature(_))));
+        }
+        // These copies come from a proof that has been verified.
+        let (mut other_payload, mut other_signature, mut other_signer) = (proof.clone(), proof.clone(), proof.clone());
+        other_payload.payload.push(b' ');
+        other_signature.signatures[0].1.0[0] ^= 1;
+        other_signer.signatures[0].0 = id(9);
+        for proof in [other_payload, other_signature, other_signer] {
+            assert!(matches!(read(&proof, payload_type, &state.meta.cluster), Err(ProofError::Signature(_))));
         }
         let fewer = Proof { signatures: proof.signatures[1..].to_vec(), ..proof.clone() };
         let twice = Proof { signatures: [&proof.signatures[..1], &proof.signatures[..1]].concat(), ..proof.clone() };

@@ -134,7 +134,7 @@ impl ReportedMembers {
 }
 
 fn data<T: DeserializeOwned>(event: &Event) -> Option<T> {
-    serde_json::from_str(&event.data).ok()
+    serde_json::from_str(event.data()).ok()
 }
 
 fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subject<'a>> {

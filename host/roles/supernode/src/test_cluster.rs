@@ -146,7 +146,7 @@ impl TestCluster {
             (signer, key.sign(payload_type, &payload))
         };
         let signatures = [signer].into_iter().chain(cosigner).map(sign).collect();
-        let command = Proof { payload, signatures }.command(payload_type, cluster, now_ms, None).unwrap();
+        let command = Proof::new(payload, signatures).command(payload_type, cluster, now_ms, None).unwrap();
         self.apply(command).is_some()
     }
 

@@ -55,7 +55,7 @@ impl World {
         let payload = fields.to_string().into_bytes();
         let signatures = signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect();
         let now_ms = self.leader().map_or(0, |leader| self.stamp(leader));
-        Proof { payload, signatures }.command(payload_type, &cluster, now_ms, None).expect("a valid request")
+        Proof::new(payload, signatures).command(payload_type, &cluster, now_ms, None).expect("a valid request")
     }
 
     fn has_owner_key(&self, at: usize) -> bool {

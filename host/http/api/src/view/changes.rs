@@ -191,9 +191,8 @@ fn words_of(change: &ChangeLogEntry) -> impl Iterator<Item = &str> {
     texts.into_iter().flat_map(|text| text.split(' ')).map(|word| word.trim_end_matches(PUNCTUATION))
 }
 
-/// `NodeId::parse` would also check that the key is valid, which takes too long for thousands of rows.
 fn key_in(word: &str) -> Option<NodeId> {
-    (word.len() == 64).then(|| word.parse::<Digest>().ok())?.map(|digest| NodeId(digest.0))
+    (word.len() == 64).then(|| NodeId::parse_unchecked(word).ok())?
 }
 
 fn digest_in(word: &str) -> Option<Digest> {

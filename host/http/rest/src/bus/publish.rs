@@ -71,7 +71,9 @@ impl Events {
             }
             ClusterEvent::Changed(change) => {
                 let context = view::ChangeContext::read(std::slice::from_ref(change), state);
-                self.publish(kind_of(change), change.now_ms, view::ChangeView::of(change, &context));
+                let entry = change.clone();
+                let write = move || super::to_json(view::ChangeView::of(&entry, &context));
+                self.publish_lazily(kind_of(change), change.now_ms, Box::new(write));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
                 let event = view::OwnerEvent::of(node, *now_ms, change, state);

@@ -232,7 +232,7 @@ mod tests {
         events.close();
         for number in [2, 3] {
             let Some(Update::Event(event)) = reader.next().await else { panic!("no event {number}") };
-            assert_eq!((event.id, event.data.as_str()), (EventId { run: 7, number }, "{\"time_ms\":9}"));
+            assert_eq!((event.id, event.data()), (EventId { run: 7, number }, "{\"time_ms\":9}"));
         }
         assert_eq!(reader.next().await, None);
         stopped.await;

@@ -661,7 +661,7 @@ async fn a_policy_change_from_two_supers_is_reported_once() {
     }
     let stored = events.stored();
     let changes: Vec<_> =
-        stored.iter().map(|event| serde_json::from_str::<serde_json::Value>(&event.data).unwrap()).collect();
+        stored.iter().map(|event| serde_json::from_str::<serde_json::Value>(event.data()).unwrap()).collect();
     let changes: Vec<_> = changes
         .iter()
         .map(|change| (&change["what"], &change["name"], &change["round"], &change["notice_ms"]))

@@ -367,7 +367,7 @@ mod tests {
         for off_ms in [None, Some(-40_000), Some(-40_001), None, Some(31_000)] {
             check_clock(Stamp { now_ms: 9, off_ms }, &was_off, &events);
         }
-        let reported: Vec<_> = events.stored().iter().map(|e| (e.kind.name(), e.data.clone())).collect();
+        let reported: Vec<_> = events.stored().iter().map(|e| (e.kind.name(), e.data().to_owned())).collect();
         assert_eq!(reported.len(), 2, "{reported:?}");
         for ((kind, data), off_ms) in reported.iter().zip([-40_000, 31_000]) {
             let data: serde_json::Value = serde_json::from_str(data).unwrap();

@@ -267,7 +267,7 @@ impl Player {
             (*signer, Signature(key.sign(&pae(payload_type, payload.as_bytes())).to_bytes()))
         };
         let signatures = signers.iter().map(signature).collect();
-        Proof { payload: payload.into_bytes(), signatures }.command(payload_type, cluster, self.now_ms, None).unwrap()
+        Proof::new(payload.into_bytes(), signatures).command(payload_type, cluster, self.now_ms, None).unwrap()
     }
 
     fn create_cluster(&self) -> Command {

@@ -51,7 +51,8 @@ pub fn sign(group: &Group, payload_type: &str, mut payload: Value, signers: &[&N
     payload["cluster"] = group.read(|state| state.meta.cluster.to_string()).into();
     payload["expires_ms"] = (group.now_ms() + 600_000).into();
     let payload = payload.to_string().into_bytes();
-    Proof { signatures: signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect(), payload }
+    let signatures = signers.iter().map(|key| (key.id(), key.sign(payload_type, &payload))).collect();
+    Proof::new(payload, signatures)
 }
 
 /// The command that an honest super builds from a signed request.

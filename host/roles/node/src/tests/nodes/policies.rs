@@ -34,7 +34,7 @@ async fn activate(node: &Node, policy: Digest, in_rounds: u64) -> u64 {
 async fn next(events: &mut Subscription) -> Value {
     let update = timeout(HANG, events.next()).await.unwrap();
     let Some(Update::Event(event)) = update else { panic!("no event: {update:?}") };
-    serde_json::from_str(&event.data).unwrap()
+    serde_json::from_str(event.data()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

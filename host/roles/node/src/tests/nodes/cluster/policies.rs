@@ -218,8 +218,8 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
     let event = timeout(HANG, async {
         loop {
             let Some(Update::Event(event)) = events.next().await else { panic!("events are missing") };
-            if event.data.contains("3 times in a row") {
-                return event.data.clone();
+            if event.data().contains("3 times in a row") {
+                return event.data().to_owned();
             }
         }
     });
