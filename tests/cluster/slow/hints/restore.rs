@@ -42,7 +42,9 @@ pub fn a_group_returns_after_the_loss_of_its_majority() {
     running.remove(0).kill();
     let output = run(&restored.folder, &restore);
     let report = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.success() && report.contains("super-2, super-3 may know more"), "{report}");
+    // The supers join in any order.
+    let warning = report.lines().find(|line| line.contains("may know more")).unwrap_or_default();
+    assert!(output.status.success() && lost.iter().all(|site| warning.contains(&site.name)), "{report}");
     assert!(run_err(&lost[0].folder, &["cluster", "rejoin"]).1.contains("nothing was changed"));
     let _restored = restored.start();
     assert_ne!(seal_record(&validators[3], "after"), before);
