@@ -411,6 +411,11 @@ pub fn query_text(text: &str) -> String {
     text.bytes().map(escape).collect()
 }
 
+/// The parameters that have a value, each as `&name=value`.
+pub fn query_parameters(all: &[(&str, &Option<String>)]) -> String {
+    all.iter().filter_map(|(name, value)| Some(format!("&{name}={}", query_text(value.as_ref()?)))).collect()
+}
+
 /// Text from another node, made safe for a terminal and cut to a maximum length.
 pub fn printable(text: &str) -> String {
     plain::lines(&text.chars().take(8 * REASON_BYTES).collect::<String>()).into_owned()

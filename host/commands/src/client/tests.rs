@@ -11,6 +11,13 @@ use super::signed::{SIGNED_VALIDITY_MS, claim_payload};
 use super::*;
 
 #[test]
+fn a_query_escapes_its_values_and_leaves_out_missing_ones() {
+    let (from, name) = (Some("12:00+01".into()), Some("a&b=ü".into()));
+    let query = query_parameters(&[("from", &from), ("to", &None), ("name", &name)]);
+    assert_eq!(query, "&from=12%3A00%2B01&name=a%26b%3D%C3%BC");
+}
+
+#[test]
 fn a_url_may_omit_scheme_port_and_path() {
     for (url, shown) in [
         ("http://127.0.0.1:8080", "http://127.0.0.1:8080"),

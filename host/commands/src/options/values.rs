@@ -107,13 +107,13 @@ pub fn time_ms(text: &str) -> Result<u64, &'static str> {
     ms.ok_or("write date, time and offset, such as 2027-01-31T22:00Z for UTC, or 2027-01-31T23:00+01:00")
 }
 
-/// Checks the characters of a time, and escapes it for a URL. The node checks the rest.
+/// Checks the characters of a time. The node checks the rest.
 pub fn time_text(text: &str) -> Result<String, String> {
     let is_time = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-:.+ ".contains(&b));
     if !is_time {
         return Err("use a date such as 2026-01-31, or a time such as 2026-01-31T12:00:00Z".into());
     }
-    Ok(text.trim().replace('+', "%2B").replace(' ', "T"))
+    Ok(text.trim().replace(' ', "T"))
 }
 
 #[cfg(test)]

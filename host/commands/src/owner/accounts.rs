@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::export;
 use crate::block_on;
-use crate::client::decode;
+use crate::client::{decode, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::{Format, print_list_notes};
 use crate::options::source::{PageOptions, ReadOptions};
@@ -44,18 +44,12 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// The period as parameters of a query.
-    fn period(&self) -> String {
-        let parameter = |name, value: &Option<String>| value.as_ref().map(|value| format!("&{name}={value}"));
-        [parameter("from", &self.from), parameter("to", &self.to)].into_iter().flatten().collect()
-    }
-
     pub fn run(self) -> Result<(), Failure> {
         block_on(self.execute())
     }
 
     async fn execute(self) -> Result<(), Failure> {
-        let period = self.period();
+        let period = query_parameters(&[("from", &self.from), ("to", &self.to)]);
         let (api, key) = match self.key.as_deref() {
             Some("treasury") => (self.source.api()?, "treasury".to_owned()),
             node => self.source.locate(node).await.map(|(api, node)| (api, node.to_string()))?,
@@ -180,7 +174,7 @@ round  time                  kind    points  from      to               reason
     #[test]
     fn a_time_is_escaped_for_a_url() {
         assert_eq!(time_text("2026-01-31").unwrap(), "2026-01-31");
-        assert_eq!(time_text("2026-01-31 12:00:00+01:00").unwrap(), "2026-01-31T12:00:00%2B01:00");
+        assert_eq!(time_text("2026-01-31 12:00:00+01:00").unwrap(), "2026-01-31T12:00:00+01:00");
         for text in ["", "2026&read=local", "a/b", "ü"] {
             assert!(time_text(text).is_err(), "{text}");
         }

@@ -11,7 +11,7 @@ use kernel::base::text::trim_copied;
 
 use super::export;
 use crate::block_on;
-use crate::client::{ApiClient, query_text};
+use crate::client::{ApiClient, query_parameters, query_text};
 use crate::failure::Failure;
 use crate::options::resolve;
 use crate::options::source::ReadOptions;
@@ -70,10 +70,8 @@ impl Earnings {
     async fn execute(self) -> Result<(), Failure> {
         let (api, nodes) = self.select().await?;
         let zone = self.tz.clone().map_or_else(local_zone, Ok)?;
-        let mut route = format!("/v1/earnings?{nodes}&by={}", self.by);
-        for (name, value) in [("tz", Some(&zone)), ("from", self.from.as_ref()), ("to", self.to.as_ref())] {
-            route.extend(value.map(|value| format!("&{name}={}", query_text(value))));
-        }
+        let period = query_parameters(&[("tz", &Some(zone)), ("from", &self.from), ("to", &self.to)]);
+        let route = format!("/v1/earnings?{nodes}&by={}{period}", self.by);
         let Err(failure) = self.show(&api, &route).await else { return Ok(()) };
         let names: Vec<&str> = self.nodes.iter().map(String::as_str).collect();
         Err(resolve::suggest_name(&api, &names, failure).await)

@@ -16,7 +16,7 @@ use text::sorted_nodes_text;
 pub use text::{node_text, nodes_text};
 
 use crate::block_on;
-use crate::client::{ApiClient, decode, query_text};
+use crate::client::{ApiClient, decode, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::source::{PageOptions, ReadOptions, read_by_name};
@@ -99,15 +99,14 @@ impl Nodes {
     /// The options that select nodes, as parameters of a query.
     fn filters(&self) -> String {
         let labels = LabelFilter::parameter(&self.label);
-        let all = [
+        query_parameters(&[
             ("state", &self.state),
             ("standing", &self.standing),
             ("role", &self.role),
             ("name", &self.name),
             ("list", &self.list),
             ("label", &labels),
-        ];
-        all.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", query_text(value.as_ref()?)))).collect()
+        ])
     }
 
     async fn execute(self) -> Result<(), Failure> {

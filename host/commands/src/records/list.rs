@@ -8,7 +8,7 @@ use kernel::{Digest, NodeId};
 
 use super::record::{body_of, reason_of};
 use super::submit::read_body;
-use crate::client::{decode, query_text};
+use crate::client::{decode, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::{Format, print_list_notes};
 use crate::options::source::{PageOptions, ReadOptions};
@@ -50,15 +50,13 @@ pub struct List {
 impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let body = self.file.as_deref().map(read_body).transpose()?;
-        let filters = [
-            ("author", self.author.map(|author| author.to_string())),
-            ("from", self.from),
-            ("to", self.to),
-            ("body", body.map(|body| Digest::of(&body).to_string())),
-            ("cluster", self.cluster.as_deref().map(query_text)),
-        ];
-        let query: String =
-            filters.into_iter().filter_map(|(name, value)| Some(format!("&{name}={}", value?))).collect();
+        let query = query_parameters(&[
+            ("author", &self.author.map(|author| author.to_string())),
+            ("from", &self.from),
+            ("to", &self.to),
+            ("body", &body.map(|body| Digest::of(&body).to_string())),
+            ("cluster", &self.cluster),
+        ]);
         let api = self.source.with_level(self.source.connection.node_api()?);
         let answer = api.get(&(self.page.route("/v1/records")? + &query)).await?;
         let none = if query.is_empty() { "no sealed records" } else { "no sealed record matches" };

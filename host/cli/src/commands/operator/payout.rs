@@ -10,7 +10,7 @@ mod sheet;
 use api::problem::Problem;
 use api::view::{PayoutRowView, PayoutRows, PayoutTerms, PayoutView, PayoutWarning, Payouts};
 use clap::{Args, Subcommand};
-use commands::client::{is_outcome_unknown, query_text};
+use commands::client::{is_outcome_unknown, query_parameters};
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, field, name_or_key, pairs, pluralize, sentence, time};
@@ -41,8 +41,7 @@ impl Payout {
             Self::List(List { source, page }) => source.show(&page.route(ROUTE)?, list_text).await,
             Self::Return(command) => command.run().await,
             Self::Show(Show { name, search, sort, source, page }) => {
-                let mut route = page.route(&format!("{ROUTE}/{name}/rows"))?;
-                route.extend(search.map(|text| format!("&search={}", query_text(&text))));
+                let route = page.route(&format!("{ROUTE}/{name}/rows"))? + &query_parameters(&[("search", &search)]);
                 source.show_sorted(&route, (&page, sort.as_deref()), show_text).await
             }
         }

@@ -4,7 +4,7 @@ use api::problem::Code;
 use api::view::AddressFamily;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use commands::client::query_text;
+use commands::client::query_parameters;
 use commands::failure::Failure;
 use commands::options::values::name;
 use kernel::members::labels::LabelFilter;
@@ -27,12 +27,13 @@ pub struct Selection {
 
 impl Selection {
     pub fn route(&self) -> String {
-        let class = self.class.map(|class| format!("class={class}"));
-        let labels = LabelFilter::parameter(&self.labels).map(|labels| format!("label={}", query_text(&labels)));
-        let list = self.list.as_deref().map(|list| format!("list={}", query_text(list)));
-        let family = self.family.map(|family| format!("family={}", family.name()));
-        let query: Vec<String> = [class, labels, list, family].into_iter().flatten().collect();
-        if query.is_empty() { "/v1/pool".into() } else { format!("/v1/pool?{}", query.join("&")) }
+        let query = query_parameters(&[
+            ("class", &self.class.map(|class| class.to_string())),
+            ("label", &LabelFilter::parameter(&self.labels)),
+            ("list", &self.list),
+            ("family", &self.family.map(|family| family.name().into())),
+        ]);
+        format!("/v1/pool{}", query.replacen('&', "?", 1))
     }
 
     /// The words that follow "member", such as ` of class 2 with country=DE`.

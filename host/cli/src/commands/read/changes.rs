@@ -2,7 +2,7 @@
 
 use api::view::{self, CHANGE_TOPICS};
 use clap::Args;
-use commands::client::{ApiClient, is_bad_request, query_text};
+use commands::client::{ApiClient, is_bad_request, query_parameters};
 use commands::failure::Failure;
 use commands::options::output::Format;
 use commands::options::resolve;
@@ -47,15 +47,13 @@ pub struct Changes {
 
 impl Changes {
     pub async fn run(self) -> Result<(), Failure> {
-        let filters = [
+        let filters = query_parameters(&[
             ("node", &self.node),
             ("operator", &self.operator),
             ("topic", &self.topic),
             ("kind", &self.kind),
             ("search", &self.search),
-        ];
-        let filter = |(name, value): (&str, &Option<String>)| Some(format!("&{name}={}", query_text(value.as_ref()?)));
-        let filters: String = filters.into_iter().filter_map(filter).collect();
+        ]);
         let none = if filters.is_empty() { "nobody has changed anything yet" } else { "no change matches" };
         let text = |answer: &view::Changes| table(answer).text(none);
         // In a super's folder, this shows the cluster that an operator's commands change.

@@ -4,7 +4,7 @@ use api::view::{NodeOutage, OutageList};
 use clap::Args;
 use kernel::members::labels::LabelFilter;
 
-use commands::client::query_text;
+use commands::client::query_parameters;
 use commands::failure::Failure;
 use commands::options::source::{PageOptions, ReadOptions};
 use commands::text::{Columns, duration_text, name_or_key, time};
@@ -40,11 +40,13 @@ pub struct Outages {
 
 impl Outages {
     pub async fn run(self) -> Result<(), Failure> {
-        let labels = LabelFilter::parameter(&self.label);
-        let filters =
-            [("node", self.node), ("list", self.list), ("label", labels), ("from", self.from), ("to", self.to)];
-        let parameter = |(name, value): (&str, Option<String>)| Some(format!("&{name}={}", query_text(&value?)));
-        let query: String = filters.into_iter().filter_map(parameter).collect();
+        let query = query_parameters(&[
+            ("node", &self.node),
+            ("list", &self.list),
+            ("label", &LabelFilter::parameter(&self.label)),
+            ("from", &self.from),
+            ("to", &self.to),
+        ]);
         self.source.show(&format!("{}{query}", self.page.route("/v1/outages")?), outages_text).await
     }
 }
