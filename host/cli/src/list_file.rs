@@ -15,7 +15,7 @@ use std::path::Path;
 
 use clap::Args;
 use commands::failure::Failure;
-use commands::files::read_text;
+use commands::files::{read_text, unify_line_ends};
 pub use commands::skipped_lines::SkippedLines;
 use kernel::members::list::rows::{InputRow, ListRow, prepare};
 
@@ -78,7 +78,7 @@ impl ListFile {
     }
 
     fn parse(text: &str, reading: &ReadingOptions, options: &ColumnOptions) -> Result<Self, Failure> {
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let text = unify_line_ends(text);
         // A list that was copied from a ticket or a chat keeps the fence of its block.
         let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
         let records = read_records(&lines.join("\n"), reading)?;

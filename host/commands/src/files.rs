@@ -16,6 +16,11 @@ pub fn read_text(path: &Path, name: &str, max_bytes: u64, hint: &str) -> Result<
     input::read_text(path, max_bytes).map_err(|error| read_failure(&error, name, hint).at(path.display().to_string()))
 }
 
+/// The text with `\n` as its only line end.
+pub fn unify_line_ends(text: &str) -> String {
+    if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text.into() }
+}
+
 /// A text file of any size as a stream: UTF-8, with `\n` as the only line end.
 #[derive(Debug)]
 pub struct TextStream {
@@ -42,8 +47,7 @@ impl TextStream {
         let Some(text) = self.pieces.next().transpose()? else { return Ok(false) };
         let rest = text.strip_prefix('\n').filter(|_| self.is_after_return).unwrap_or(&text);
         self.is_after_return = text.ends_with('\r');
-        let text = if rest.contains('\r') { rest.replace("\r\n", "\n").replace('\r', "\n") } else { rest.into() };
-        self.piece = Cursor::new(text);
+        self.piece = Cursor::new(unify_line_ends(rest));
         Ok(true)
     }
 }

@@ -8,6 +8,8 @@ use std::cmp::Reverse;
 
 use csv::{ReaderBuilder, StringRecord};
 
+use crate::files::unify_line_ends;
+
 /// Separators of columns; if several are equally likely, the last one.
 pub const SEPARATORS: [char; 3] = ['\t', ';', ','];
 
@@ -71,7 +73,7 @@ impl<const N: usize> Table<N> {
     /// Reads a table. Its header may have the columns in any order. Without a header, they have the order of `columns`,
     /// whose names are in lower case.
     pub fn read(text: &str, columns: [&str; N]) -> Self {
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let text = unify_line_ends(text);
         let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line));
         let lines: Vec<(usize, &str)> = lines.filter(|(_, line)| !line.trim().is_empty()).collect();
         // The first line may declare the separator, as Excel understands it: `sep=;`.

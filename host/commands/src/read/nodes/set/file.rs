@@ -9,7 +9,7 @@ use kernel::members::labels::check_key;
 use serde_json::{Map, Value};
 
 use crate::failure::Failure;
-use crate::files::read_text;
+use crate::files::{read_text, unify_line_ends};
 use crate::skipped_lines::SkippedLines;
 use crate::spreadsheet::{NumberError, SEPARATORS, has_mail_address, key, split, whole_number};
 
@@ -38,7 +38,7 @@ impl LabelFile {
     }
 
     fn parse(text: &str) -> Result<Self, Failure> {
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let text = unify_line_ends(text);
         let mut file = Self::default();
         let is_json = text.trim_start().starts_with(['[', '{']);
         let mut rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
