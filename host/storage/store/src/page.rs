@@ -46,6 +46,14 @@ pub enum Direction {
 }
 
 impl Direction {
+    /// The items in the order in which they are read.
+    pub fn order<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
+        std::iter::from_fn(move || match self {
+            Self::Forward => items.next(),
+            Self::Backward => items.next_back(),
+        })
+    }
+
     /// Reads up to `count` items in this direction; returns them in the order of the list.
     pub fn take<I: DoubleEndedIterator>(self, items: I, count: usize) -> Vec<I::Item> {
         match self {

@@ -340,14 +340,9 @@ fn filtered_page<T, K: Copy>(
     key_of: impl Fn(&T) -> K,
 ) -> Result<Page<T, K>, StoreError> {
     let direction = direction_of(seek.as_ref());
-    let (mut range, has_others) = open_range(table, (&[], END), seek.as_ref())?;
+    let (range, has_others) = open_range(table, (&[], END), seek.as_ref())?;
     let (mut items, mut last, mut stopped_at) = (Vec::new(), None, None);
-    for read in 0_usize.. {
-        let row = match direction {
-            Direction::Forward => range.next(),
-            Direction::Backward => range.next_back(),
-        };
-        let Some(row) = row else { break };
+    for (read, row) in direction.order(range).enumerate() {
         if read == ROWS_READ {
             stopped_at = last;
             break;

@@ -296,14 +296,8 @@ pub fn page(
 ) -> Nodes {
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let (range, skipped) = paging::ranges(seek);
-    let mut members = state.members.range(range);
     let (mut rows, mut last_read, mut stopped_at) = (Vec::new(), None, None);
-    for read in 0_usize.. {
-        let next = match direction {
-            Direction::Forward => members.next(),
-            Direction::Backward => members.next_back(),
-        };
-        let Some((node, member)) = next else { break };
+    for (read, (node, member)) in direction.order(state.members.range(range)).enumerate() {
         if read == max_rows {
             stopped_at = last_read;
             break;

@@ -15,7 +15,7 @@ use kernel::{Digest, LogIndex, NodeId};
 use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 
-use super::view::{ALL, Key, Table, View, directed};
+use super::view::{ALL, Key, Table, View};
 use crate::Direction;
 use crate::error::{StoreError, disk_error};
 use crate::tables::{self, IndexTable};
@@ -229,7 +229,7 @@ impl Index {
     /// The first collected entry in a range, from one of its ends.
     pub(super) fn first(&self, range: &RangeInclusive<IndexEntry>, direction: Direction) -> Option<IndexEntry> {
         let buffers = self.buffers.lock();
-        let of = |buffer: &IndexBuffer| directed(buffer.entries.range(range.clone()), direction).next().copied();
+        let of = |buffer: &IndexBuffer| direction.order(buffer.entries.range(range.clone())).next().copied();
         let both = of(&buffers.collected).into_iter().chain(of(&buffers.writing));
         if direction == Direction::Forward { both.min() } else { both.max() }
     }

@@ -202,8 +202,8 @@ impl View {
         direction: Direction,
     ) -> Result<impl Iterator<Item = KeyedRow>, StoreError> {
         let (first, last) = (table.key(*numbers.start()), Key { attempt: u32::MAX, ..table.key(*numbers.end()) });
-        let mut stored = directed(self.stored_rows(first, last)?, direction).peekable();
-        let mut changed = directed(self.changed.range(first..=last), direction).peekable();
+        let mut stored = direction.order(self.stored_rows(first, last)?).peekable();
+        let mut changed = direction.order(self.changed.range(first..=last)).peekable();
         Ok(std::iter::from_fn(move || {
             loop {
                 let order = match (stored.peek(), changed.peek()) {
@@ -271,7 +271,7 @@ impl View {
         direction: Direction,
     ) -> Result<Option<IndexEntry>, StoreError> {
         let rows = self.checkpoint.indexes.get(kind).range(range).map_err(disk_error)?;
-        directed(rows, direction).next().map(|row| Ok(row.map_err(disk_error)?.0.value())).transpose()
+        direction.order(rows).next().map(|row| Ok(row.map_err(disk_error)?.0.value())).transpose()
     }
 
     pub(super) fn tally(&self) -> Result<Tally, StoreError> {
@@ -292,11 +292,4 @@ impl View {
         let rows = self.rows(Table::Segments, ALL, Direction::Forward)?;
         rows.map(|row| row.and_then(|(key, row)| Ok((key.number, key.decode(&row)?)))).collect()
     }
-}
-
-pub(super) fn directed<T>(
-    mut items: impl DoubleEndedIterator<Item = T>,
-    direction: Direction,
-) -> impl Iterator<Item = T> {
-    std::iter::from_fn(move || if direction == Direction::Backward { items.next_back() } else { items.next() })
 }
