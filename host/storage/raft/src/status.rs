@@ -41,6 +41,13 @@ pub struct Member {
     pub diverged: bool,
 }
 
+impl Member {
+    /// Its name, or its key if it has none.
+    pub fn display_name(&self) -> String {
+        if self.name.is_empty() { self.key.to_string() } else { self.name.clone() }
+    }
+}
+
 /// A super that is too far from this one for the election timeouts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DistantMember {

@@ -27,7 +27,7 @@ impl Health {
         }
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.diverged) {
-            let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
+            let name = member.display_name();
             let summary = format!("the super {name} is excluded, because its state differs from that of the majority");
             all.push(AlertCode::StateDiverged.alert(summary, cure(&name)).about(member.replica));
         }

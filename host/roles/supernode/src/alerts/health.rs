@@ -107,7 +107,7 @@ impl Health {
     pub fn alerts(&self) -> Vec<Alert> {
         let mut all = Vec::new();
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
-            let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
+            let name = member.display_name();
             let hint = format!(
                 "start it again; if it runs, its log says how to repair it; if it is lost permanently, `pingward cluster \
                  remove {name}`. `pingward cluster members` shows all"
@@ -119,7 +119,7 @@ impl Health {
         for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
             // The leader reports an unknown lag as the largest number.
             if member.lag.is_some_and(|lag| lag > MAX_LAG && lag != u64::MAX) {
-                let name = if member.name.is_empty() { member.key.to_string() } else { member.name.clone() };
+                let name = member.display_name();
                 let alert = AlertCode::SuperBehind.alert(
                     format!(
                         "the super {name} at {} answers, but lacks more than {MAX_LAG} log entries",

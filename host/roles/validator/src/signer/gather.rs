@@ -166,8 +166,8 @@ impl Signer {
         let others = set.into_iter().filter(|other| other.node != self.inner.key.id());
         let mut answers: FuturesUnordered<_> = others
             .map(|other| {
+                let name = other.display_name();
                 let answer = self.inner.peers.request_signature(other.node, other.address, request.clone());
-                let name = if other.name.is_empty() { other.node.to_string() } else { other.name };
                 async move { (other.node, name, timeout(timeout_per_validator, answer).await) }
             })
             .collect();

@@ -67,15 +67,11 @@ fn health(member: &Member) -> MemberHealth {
     }
 }
 
-fn display_name(member: &Member) -> String {
-    if member.name.is_empty() { member.key.to_string() } else { member.name.clone() }
-}
-
 /// Logs each super once when it stops answering, and once when it answers again.
 fn log_reachability(core: &Core, members: &[Member], missing: &mut BTreeSet<u64>) {
     missing.retain(|id| members.iter().any(|member| member.replica == *id));
     for member in members.iter().filter(|member| member.replica != core.id) {
-        let (name, address) = (display_name(member), &member.address);
+        let (name, address) = (member.display_name(), &member.address);
         match member.reachable {
             Some(false) if missing.insert(member.replica) => {
                 tracing::warn!(name, address, voter = member.voter, "a super does not answer");
@@ -91,7 +87,7 @@ fn log_reachability(core: &Core, members: &[Member], missing: &mut BTreeSet<u64>
 fn log_leaderless(members: &[Member]) {
     let voters: Vec<&Member> = members.iter().filter(|member| member.voter).collect();
     let missing: Vec<String> =
-        voters.iter().filter(|member| member.reachable != Some(true)).map(|member| display_name(member)).collect();
+        voters.iter().filter(|member| member.reachable != Some(true)).map(|member| member.display_name()).collect();
     let (answer, all) = (voters.len() - missing.len(), voters.len());
     tracing::error!(
         missing = missing.join(", "),
